@@ -1,5 +1,6 @@
 //! Nodes ask each other how they are, for the banner of the web console: the call, and its answer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,7 +11,7 @@ use libra_proto::peer::{CheckNodeRequest, CheckNodeResponse};
 use libra_proto::types::NodeId;
 use libra_raft::Sender;
 use libra_service::clock::now_ms;
-use libra_service::{Caller, NodeReplies, Service};
+use libra_service::{Caller, ClusterService, NodeReplies};
 use libra_storage::peer::{PeerIdentity, Peers};
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Response, Status};
@@ -20,7 +21,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The gRPC service that answers other nodes.
 pub(crate) struct CheckupService {
     pub(crate) peer_identity: PeerIdentity,
-    pub(crate) service: Service,
+    pub(crate) cluster: Arc<ClusterService>,
 }
 
 impl CheckupService {
@@ -40,8 +41,8 @@ impl Checkups for CheckupService {
             .check(Sender::of(&request), request.get_ref().call.as_ref())?;
         let other_node = Caller::anonymous(Instant::now() + NODE_TIMEOUT);
         Ok(Response::new(CheckNodeResponse {
-            cluster: Some(self.service.cluster()),
-            diagnosis: self.service.diagnose(&other_node).await.ok(),
+            cluster: Some(self.cluster.cluster()),
+            diagnosis: self.cluster.diagnose(&other_node).await.ok(),
         }))
     }
 }

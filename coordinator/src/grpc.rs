@@ -3,6 +3,7 @@
 //! **Invariant:** the server runs before this node is a member of a Raft group, because nodes need the server to form
 //! the group.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -11,7 +12,7 @@ use libra_config::Port;
 use libra_front::tls::{Connections, Peer};
 use libra_front::{PortServer, serve_grpc};
 use libra_raft::{RaftService, Sender};
-use libra_service::Service;
+use libra_service::{ClusterService, Core};
 use libra_storage::PeerService;
 use libra_storage::peer::configure_server;
 use tokio_util::sync::CancellationToken;
@@ -36,7 +37,8 @@ pub(crate) struct Services {
     pub(crate) checkups: CheckupService,
     pub(crate) admin: AdminService,
     /// The service whose readiness the gRPC health check reports.
-    pub(crate) service: Service,
+    pub(crate) cluster: Arc<ClusterService>,
+    pub(crate) core: Arc<Core>,
     /// Whether other nodes must show a client certificate.
     pub(crate) requires_node_certificates: bool,
 }
@@ -53,7 +55,7 @@ pub(crate) fn start(
     let certified = services.requires_node_certificates;
     let nodes_only = move |request| nodes_only(certified, request);
     let operators = services.admin.into_server();
-    let header_bytes = services.service.options().config.limits.header_bytes;
+    let header_bytes = services.core.options().config.limits.header_bytes;
     let serve = |port, connections, routes| {
         let server = configure_server(Server::builder());
         serve_grpc(
@@ -92,7 +94,7 @@ pub(crate) fn start(
     };
     PortServer::start(closing, SHUTDOWN_GRACE, async move {
         report_not_ready(&health).await;
-        let health_updates = serve_health(health, services.service);
+        let health_updates = serve_health(health, services.core, services.cluster);
         tokio::select! {
             _ = join_all(servers) => {}
             () = health_updates => {}

@@ -27,6 +27,7 @@ mod grpc;
 mod leases;
 mod node_metrics;
 mod pool_metrics;
+pub mod port_services;
 mod run;
 pub mod telemetry;
 mod watchdog;

@@ -1,4 +1,4 @@
-//! Methods that the service uses itself, and offers to background tasks but not to ports.
+//! Methods that the services use themselves, and offer to background tasks but not to ports.
 
 use std::sync::Arc;
 
@@ -7,46 +7,41 @@ use libra_config::cluster_settings::EffectiveConfig;
 use libra_proto::types::DEFAULT_GROUP;
 use libra_raft::registry::Registry;
 
-use crate::{BackgroundService, MeasuredUsage, Service, ServiceError};
+use crate::{BackgroundService, MeasuredUsage, ServiceError};
 
 impl BackgroundService {
-    /// The same service, with only the methods that a port may call.
-    pub fn for_ports(&self) -> Service {
-        self.0.clone()
-    }
-
     /// Reads this node's copy of the registry, without asking the leader.
     pub fn view<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
-        self.0.view(read)
+        self.core.view(read)
     }
 
     /// The configuration that is in force, for parts of the node that follow its changes.
     pub fn effective_config(&self) -> &EffectiveConfig {
-        self.0.effective_config()
+        self.core.effective_config()
     }
 
     /// Whether the cluster has an administrator, or has had one.
     pub fn has_had_admin(&self) -> bool {
-        self.0.has_had_admin()
+        self.auth.has_had_admin()
     }
 
     /// The REST URLs of all nodes, beginning with that of the node `first`.
     pub fn rest_urls(&self, first: u64) -> Vec<String> {
-        self.0.rest_urls(first)
+        self.servers.rest_urls(first)
     }
 
     /// Chooses the endpoint for a new session of the group `default`. Fails if no endpoint can take one.
     pub fn next_endpoint(&self) -> Result<String, ServiceError> {
-        self.0.next_endpoint(DEFAULT_GROUP)
+        self.servers.next_endpoint(DEFAULT_GROUP)
     }
 
     /// The plug-in's latest report about an operation.
     pub fn spark_operation(&self, endpoint: &str, id: &str) -> Option<Arc<SparkOperation>> {
-        self.0.spark_operation(endpoint, id)
+        self.servers.spark_operation(endpoint, id)
     }
 
     /// What an operation has consumed so far.
     pub fn measured_usage(&self, endpoint: &str, operation_id: &str) -> Option<MeasuredUsage> {
-        self.0.measured_usage(endpoint, operation_id)
+        self.statements.measured_usage(endpoint, operation_id)
     }
 }

@@ -105,7 +105,7 @@ impl Identity {
     }
 }
 
-/// The sender of a request, with rights and deadlines. The first argument of each use case (method of `Service`).
+/// The sender of a request, with rights and deadlines. The first argument of each use case (method of a service).
 #[derive(Debug, Clone)]
 pub struct Caller {
     /// Owner of the sessions and statements that the caller creates.
@@ -159,7 +159,7 @@ impl Caller {
     }
 
     /// The same caller under another name. Has no effect on a caller with a credential: for that one,
-    /// [`Service::act_for`](crate::Service::act_for) checks the name.
+    /// [`AuthService::act_for`](crate::AuthService::act_for) checks the name.
     pub fn with_unchecked_name(self, user: Option<UserName>) -> Self {
         let user = user.filter(|_| self.identity.is_none());
         Self {

@@ -1,5 +1,6 @@
 //! The use cases of a node, for all interfaces: REST, Spark Connect, Flight SQL and the operators' gRPC service. Each
-//! use case is a method of [`Service`], and its first argument is a [`Caller`]. This crate depends on no interface.
+//! use case is a method of a service, such as [`SessionService`]. This crate depends on no interface.
+//! The fields of a service name the services that it uses. They are private, so a port reaches only the services that it gets.
 //! The node itself and its background tasks have a [`BackgroundService`], which can do more.
 //!
 //! Each subject has a folder: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
@@ -7,6 +8,9 @@
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
 //! has applied the change. Every wait ends at the caller's deadline.
+//!
+//! **Invariant:** each public method that a port can call takes a [`Caller`], or `tests/checks/service.py` lists it with a
+//! reason.
 //!
 //! **Invariant:** no answer depends on state that only the service has. All answers come from the registry, the result
 //! store, the status of running statements and Spark. Interfaces read and change the registry only through the service.
@@ -16,6 +20,7 @@ mod auth;
 mod background;
 mod batches;
 mod caller;
+mod canonical;
 mod client_kind;
 pub mod clock;
 mod cluster;
@@ -60,6 +65,7 @@ pub use auth::tokens::{FIRST_ADMIN, READER, bootstrap_record, new_token, random_
 pub use batches::command::{batch_application_id, batch_submit};
 pub use batches::{BatchFilter, BatchSubmission, FileStream, LogStream, NewFile, SubmittedBatch};
 pub use caller::{Caller, Identity, Role};
+pub use canonical::body_hash;
 pub use client_kind::client_of_statement;
 pub use cluster::checkup::{Checkup, CheckupChanges, NodeReplies};
 pub use cluster::events::{EventFilter, EventReader};
@@ -68,6 +74,7 @@ pub use cluster::members::DrainOutcome;
 pub use cluster::node_identity::{Boot, NodeIdentity};
 pub use cluster::nodes::{NodeLoad, NodeWatch};
 pub use cluster::overview::Overview;
+pub use cluster::server_status::SparkServer;
 pub use error::code::{ErrorCode, ErrorKind};
 use error::rejection::refused;
 pub use error::{Limit, ServiceError};
@@ -85,7 +92,7 @@ pub use results::read_once::{OneTimeResult, already_read};
 pub use results::{OpenResult, ResultSummary, unreadable};
 pub use rights::explain::{ObjectRights, RightsQuestion};
 pub use rights::refusals::LackedRight;
-pub use sessions::conf::without_ignored;
+pub use sessions::clients::{NewClientSession, client_session_id};
 pub use sessions::drains::can_move_while_busy;
 pub use sessions::losses::{losses, reasons_to_stay};
 pub use sessions::moves::MoveOutcome;
@@ -97,15 +104,11 @@ pub use spark::group_load::GroupLoad;
 pub use spark::names::NameQuery;
 pub use spark::placement::{launch_conf, settings_of_group};
 pub use spark::server_groups::OtherSettings;
-pub use spark::status::SparkServer;
 pub use statements::CancelOutcome;
 pub use statements::agents::{Agent, AgentWork, LIST_TABLES};
-pub use statements::canonical::body_hash;
-pub use statements::clients::{
-    ClientOperation, InterruptTarget, NewClientSession, client_session_id,
-};
 pub use statements::dbt::without_dbt_comment;
 pub use statements::history::StatementPage;
+pub use statements::operations::{ClientOperation, InterruptTarget};
 pub use statements::reuse::ReuseSummary;
 pub use statements::submit::{Client, Submission, Submitted};
 pub use statements::usage::{DailyUsage, Grouping, MeasuredUsage};
@@ -122,72 +125,158 @@ use registry::StoredSettings;
 use registry::waits::Waiters;
 use spark::operations::SparkOperations;
 
-/// The service of one node as the ports see it, with a method for each use case. Cheap to clone: all clones share the
-/// same state.
-///
-/// **Invariant:** each public method takes a [`Caller`], or `tests/checks/service.py` lists it with a reason.
-#[derive(Clone)]
-pub struct Service {
-    inner: Arc<Inner>,
-}
-
-/// A [`Service`] with further methods that check no rights, because they work for no user. A port never gets this type,
-/// and cannot create it from a `Service`. Cheap to clone.
-#[derive(Clone)]
-pub struct BackgroundService(Service);
-
-impl Deref for BackgroundService {
-    type Target = Service;
-
-    fn deref(&self) -> &Service {
-        &self.0
-    }
-}
-
-struct Inner {
+/// What all services of a node share: the registry, stored results, the configuration, limits and the audit log.
+pub struct Core {
     registry: RaftRegistry,
     results: ResultStore,
     live: LiveStatuses,
-    probes: Vec<Arc<dyn HealthProbe>>,
     options: ServiceOptions,
     settings: EffectiveConfig,
-    provider: auth::jwt::Provider,
-    passwords: auth::passwords::Passwords,
-    proxy_lookups: auth::proxies::Lookups,
-    recent_uses: users::RecentUses,
     waiters: Waiters,
     shares: Shares,
     /// Limits the number of concurrent queries for names of tables and columns.
     name_queries: Semaphore,
-    started_at_ms: u64,
-    has_started: AtomicBool,
     draining: CancellationToken,
     /// Why the last line of the audit log was lost; `None` if it was written.
     audit_failure: Mutex<Option<String>>,
     /// Refused requests, counted for the audit.
     refusals: Mutex<Refusals>,
-    /// When the driver of each application last sent a report to this node.
-    driver_reports: Mutex<BTreeMap<String, Instant>>,
-    /// When the driver of each batch last sent a report to this node.
-    batch_reports: Mutex<BTreeMap<BatchId, Instant>>,
-    spark_operations: SparkOperations,
-    checkups: cluster::checkup::Checkups,
     _forwarding: AbortOnDropHandle<()>,
 }
 
-impl Service {
+/// Finds out who a caller is, and for whom the caller may act.
+pub struct AuthService {
+    core: Arc<Core>,
+    provider: auth::jwt::Provider,
+    passwords: auth::passwords::Passwords,
+    proxy_lookups: auth::proxies::Lookups,
+    recent_uses: users::RecentUses,
+}
+
+/// Spark servers and their groups, and what their plug-ins report: operations, locks and promises.
+pub struct ServerService {
+    core: Arc<Core>,
+    /// When the driver of each application last sent a report to this node.
+    driver_reports: Mutex<BTreeMap<String, Instant>>,
+    spark_operations: SparkOperations,
+}
+
+/// Grants, and what they allow each user.
+pub struct RightsService {
+    core: Arc<Core>,
+    auth: Arc<AuthService>,
+}
+
+/// Pools, and who may use them.
+pub struct PoolService {
+    core: Arc<Core>,
+    auth: Arc<AuthService>,
+    servers: Arc<ServerService>,
+    rights: Arc<RightsService>,
+}
+
+/// Users, their groups and their tokens.
+pub struct UserService {
+    core: Arc<Core>,
+    auth: Arc<AuthService>,
+    rights: Arc<RightsService>,
+    pools: Arc<PoolService>,
+}
+
+/// Opens, lists, moves and closes sessions.
+pub struct SessionService {
+    core: Arc<Core>,
+    auth: Arc<AuthService>,
+    servers: Arc<ServerService>,
+    rights: Arc<RightsService>,
+    pools: Arc<PoolService>,
+}
+
+/// Submits, awaits and cancels statements. Reads their history, usage and profiles.
+pub struct StatementService {
+    core: Arc<Core>,
+    servers: Arc<ServerService>,
+    rights: Arc<RightsService>,
+    pools: Arc<PoolService>,
+    sessions: Arc<SessionService>,
+}
+
+/// Keeps the records of operations that the Spark Connect port forwards to Spark.
+pub struct OperationService {
+    core: Arc<Core>,
+    rights: Arc<RightsService>,
+    pools: Arc<PoolService>,
+}
+
+/// Reads the results of statements.
+pub struct ResultService {
+    core: Arc<Core>,
+    statements: Arc<StatementService>,
+}
+
+/// Batches, with their files, logs and drivers.
+pub struct BatchService {
+    core: Arc<Core>,
+    servers: Arc<ServerService>,
+    rights: Arc<RightsService>,
+    pools: Arc<PoolService>,
+    /// When the driver of each batch last sent a report to this node.
+    batch_reports: Mutex<BTreeMap<BatchId, Instant>>,
+}
+
+/// The cluster as a whole: members, health, settings, events and backups.
+pub struct ClusterService {
+    core: Arc<Core>,
+    auth: Arc<AuthService>,
+    servers: Arc<ServerService>,
+    rights: Arc<RightsService>,
+    pools: Arc<PoolService>,
+    statements: Arc<StatementService>,
+    probes: Vec<Arc<dyn HealthProbe>>,
+    started_at_ms: u64,
+    has_started: AtomicBool,
+    checkups: cluster::checkup::Checkups,
+}
+
+/// All services of a node, and further methods that check no rights, because they work for no user. A port never gets
+/// this type, and cannot create it from its services. Cheap to clone.
+#[derive(Clone)]
+pub struct BackgroundService {
+    pub core: Arc<Core>,
+    pub auth: Arc<AuthService>,
+    pub servers: Arc<ServerService>,
+    pub rights: Arc<RightsService>,
+    pub pools: Arc<PoolService>,
+    pub users: Arc<UserService>,
+    pub sessions: Arc<SessionService>,
+    pub statements: Arc<StatementService>,
+    pub operations: Arc<OperationService>,
+    pub results: Arc<ResultService>,
+    pub batches: Arc<BatchService>,
+    pub cluster: Arc<ClusterService>,
+}
+
+impl Deref for BackgroundService {
+    type Target = Core;
+
+    fn deref(&self) -> &Core {
+        &self.core
+    }
+}
+
+impl Core {
     pub fn options(&self) -> &ServiceOptions {
-        &self.inner.options
+        &self.options
     }
 
     /// The configuration that is in force: this node's configuration file, overridden by the settings of the cluster.
     pub fn config(&self) -> Arc<Config> {
-        self.inner.settings.config()
+        self.settings.config()
     }
 
     /// Gives other parts of the node access to the configuration that is in force.
     pub(crate) fn effective_config(&self) -> &EffectiveConfig {
-        &self.inner.settings
+        &self.settings
     }
 
     /// Waits until [`BackgroundService::drain`] is called.
@@ -195,11 +284,11 @@ impl Service {
     /// # Cancel safety
     /// May be dropped at any time.
     pub async fn drained(&self) {
-        self.inner.draining.cancelled().await;
+        self.draining.cancelled().await;
     }
 
     fn refuse_while_draining(&self) -> Result<(), ServiceError> {
-        if self.inner.draining.is_cancelled() {
+        if self.draining.is_cancelled() {
             Err(ServiceError::new(
                 ErrorCode::Draining,
                 "this node is shutting down",
@@ -213,10 +302,10 @@ impl Service {
 impl BackgroundService {
     /// From now on, the node refuses new statements and sessions, and load balancers see it as not ready.
     pub fn drain(&self) {
-        self.inner.draining.cancel();
+        self.core.draining.cancel();
     }
 
-    /// Starts the service of a node on the current Tokio runtime. `/actuator/health` shows the state of Raft and of
+    /// Starts the services of a node on the current Tokio runtime. `/actuator/health` shows the state of Raft and of
     /// the components in `probes`.
     pub fn start(
         registry: RaftRegistry,
@@ -232,32 +321,103 @@ impl BackgroundService {
             .forward_changes(raft.subscribe(), live.subscribe());
         let settings =
             EffectiveConfig::new(StoredSettings(raft.clone()), Arc::clone(&options.config));
-        let inner = Inner {
+        let core = Arc::new(Core {
             registry,
             results,
             live,
-            probes,
-            provider: auth::jwt::Provider::new(options.config.security.jwt.clone()),
-            passwords: auth::passwords::Passwords::new(options.config.security.ldap.clone()),
-            proxy_lookups: auth::proxies::Lookups::default(),
             options,
             settings,
-            recent_uses: users::RecentUses::default(),
             waiters,
             shares: Shares::default(),
             name_queries: Semaphore::new(spark::names::MAX_CONCURRENT_QUERIES),
-            started_at_ms: now_ms(),
-            has_started: AtomicBool::new(false),
             draining: CancellationToken::new(),
             audit_failure: Mutex::default(),
             refusals: Mutex::default(),
-            driver_reports: Mutex::default(),
-            batch_reports: Mutex::default(),
-            spark_operations: SparkOperations::default(),
-            checkups: cluster::checkup::Checkups::default(),
             _forwarding: spawn_task("change-feed", forwarding),
-        };
-        let inner = Arc::new(inner);
-        Self(Service { inner })
+        });
+        let auth = Arc::new(AuthService {
+            core: core.clone(),
+            provider: auth::jwt::Provider::new(core.options.config.security.jwt.clone()),
+            passwords: auth::passwords::Passwords::new(core.options.config.security.ldap.clone()),
+            proxy_lookups: auth::proxies::Lookups::default(),
+            recent_uses: users::RecentUses::default(),
+        });
+        let servers = Arc::new(ServerService {
+            core: core.clone(),
+            driver_reports: Mutex::default(),
+            spark_operations: SparkOperations::default(),
+        });
+        let rights = Arc::new(RightsService {
+            core: core.clone(),
+            auth: auth.clone(),
+        });
+        let pools = Arc::new(PoolService {
+            core: core.clone(),
+            auth: auth.clone(),
+            servers: servers.clone(),
+            rights: rights.clone(),
+        });
+        let users = Arc::new(UserService {
+            core: core.clone(),
+            auth: auth.clone(),
+            rights: rights.clone(),
+            pools: pools.clone(),
+        });
+        let sessions = Arc::new(SessionService {
+            core: core.clone(),
+            auth: auth.clone(),
+            servers: servers.clone(),
+            rights: rights.clone(),
+            pools: pools.clone(),
+        });
+        let statements = Arc::new(StatementService {
+            core: core.clone(),
+            servers: servers.clone(),
+            rights: rights.clone(),
+            pools: pools.clone(),
+            sessions: sessions.clone(),
+        });
+        let operations = Arc::new(OperationService {
+            core: core.clone(),
+            rights: rights.clone(),
+            pools: pools.clone(),
+        });
+        let results = Arc::new(ResultService {
+            core: core.clone(),
+            statements: statements.clone(),
+        });
+        let batches = Arc::new(BatchService {
+            core: core.clone(),
+            servers: servers.clone(),
+            rights: rights.clone(),
+            pools: pools.clone(),
+            batch_reports: Mutex::default(),
+        });
+        let cluster = Arc::new(ClusterService {
+            core: core.clone(),
+            auth: auth.clone(),
+            servers: servers.clone(),
+            rights: rights.clone(),
+            pools: pools.clone(),
+            statements: statements.clone(),
+            probes,
+            started_at_ms: now_ms(),
+            has_started: AtomicBool::new(false),
+            checkups: cluster::checkup::Checkups::default(),
+        });
+        Self {
+            core,
+            auth,
+            servers,
+            rights,
+            pools,
+            users,
+            sessions,
+            statements,
+            operations,
+            results,
+            batches,
+            cluster,
+        }
     }
 }

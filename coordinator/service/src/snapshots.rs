@@ -12,8 +12,8 @@ use libra_proto::types::{ErrorClass, JobId, NodeId, SessionId};
 use libra_raft::registry::{Registry, StatementCounts};
 use libra_storage::live::LiveStatus;
 
-use crate::Service;
 use crate::client_kind::client_of_session;
+use crate::{SessionService, StatementService};
 
 /// Maximum number of active statements in the snapshot of a session.
 pub(crate) const MAX_ACTIVE: usize = 100;
@@ -92,7 +92,7 @@ impl StatementSnapshot {
     }
 }
 
-impl Service {
+impl StatementService {
     pub(crate) fn statement_snapshot(
         &self,
         registry: &Registry,
@@ -140,7 +140,7 @@ impl Service {
             } else {
                 0
             },
-            live: self.inner.live.status(JobId(record.job)),
+            live: self.core.live.status(JobId(record.job)),
             waiting_for: None,
             is_spark_busy: registry.keeps_slot(JobId(record.job)),
             usage: record.usage.or_else(|| Some(measured()?.usage)),
@@ -152,7 +152,7 @@ impl Service {
     }
 }
 
-impl Service {
+impl SessionService {
     /// Returns the snapshot of a session. If the session cannot start because of its Spark server, the record's `error`
     /// says why.
     pub(crate) fn session_snapshot(
@@ -162,7 +162,7 @@ impl Service {
     ) -> SessionSnapshot {
         let mut snapshot = session_snapshot(registry, record);
         if record.state() == SessionState::Starting
-            && let Some(defect) = self.describe_defect(&record.endpoint)
+            && let Some(defect) = self.servers.describe_defect(&record.endpoint)
         {
             snapshot.record.error = Some(ErrorClass::SparkUnreachable.error(defect));
         }

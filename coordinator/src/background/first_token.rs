@@ -38,7 +38,7 @@ pub(crate) async fn run(service: BackgroundService, registry: RaftRegistry) {
             if let Err(error) = write_requested(&registry, &file).await {
                 tracing::error!(%error, "cannot write {}", file.display());
             }
-        } else if service.requires_authentication() {
+        } else if service.auth.requires_authentication() {
             if service.leader() == Some(registry.node_id()) {
                 create_first(&registry, config, &folder.join(TOKEN_FILE)).await;
             }

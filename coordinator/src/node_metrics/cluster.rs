@@ -155,7 +155,7 @@ impl ClusterMetrics {
             set(&self.locks.with_label_values(&[state]), locks);
         }
         self.component_up.reset();
-        for (name, health) in self.service.health().components {
+        for (name, health) in self.service.cluster.health().components {
             flag(&self.component_up.with_label_values(&[name]), health.up);
         }
         if let Some(lease) = self.lease.get() {
@@ -182,7 +182,7 @@ impl ClusterMetrics {
 
     fn nodes_by_state(&self) -> [(&'static str, u64); 4] {
         let mut nodes = [("up", 0), ("suspect", 0), ("down", 0), ("draining", 0)];
-        for node in self.service.cluster().nodes {
+        for node in self.service.cluster.cluster().nodes {
             let place = match node.state() {
                 NodeState::Up => 0,
                 NodeState::Suspect => 1,

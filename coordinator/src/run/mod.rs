@@ -28,7 +28,7 @@ use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
 use crate::bootstrap::BootstrapError;
-use crate::grpc;
+use crate::{grpc, port_services};
 use libra_front::tls::CertificateError;
 use libra_rest::Metrics;
 use libra_service::BackgroundService;
@@ -192,7 +192,8 @@ async fn serve(
         config.node.id,
     )?;
     let lease = parts.register_metrics(&metrics)?;
-    let front = Front::new(parts.service.for_ports(), &metrics);
+    let all = &parts.service;
+    let front = Front::new(all.core.clone(), all.auth.clone(), &metrics);
     let closing = CancellationToken::new();
     let services = parts.grpc_services(raft, &front, closing.clone());
     let mut ports = environment.ports;
@@ -200,22 +201,50 @@ async fn serve(
     let grpc = grpc.map(|connections| grpc::start(connections, admin, services, closing));
     let metrics = Metrics::new(metrics);
     let http = ports.remove(&Port::Http).map(|connections| {
-        libra_rest::start(connections, front.clone(), options::http(config), metrics)
+        libra_rest::start(
+            connections,
+            front.clone(),
+            port_services::rest(all),
+            options::http(config),
+            metrics,
+        )
     });
 
     let clients_closing = CancellationToken::new();
     let flight = ports.remove(&Port::Flight).map(|connections| {
-        libra_flight::start(connections, front.clone(), clients_closing.clone())
+        libra_flight::start(
+            connections,
+            front.clone(),
+            port_services::flight(all),
+            clients_closing.clone(),
+        )
     });
-    let livy = ports
-        .remove(&Port::Livy)
-        .map(|connections| libra_livy::start(connections, front.clone(), clients_closing.clone()));
+    let livy = ports.remove(&Port::Livy).map(|connections| {
+        libra_livy::start(
+            connections,
+            front.clone(),
+            port_services::livy(all),
+            clients_closing.clone(),
+        )
+    });
     let thrift = ports.remove(&Port::Thrift).map(|connections| {
-        libra_thrift::start(connections, front.clone(), clients_closing.clone())
+        libra_thrift::start(
+            connections,
+            front.clone(),
+            port_services::thrift(all),
+            clients_closing.clone(),
+        )
     });
     let connect = ports.remove(&Port::Connect).map(|connections| {
         let live = parts.live.clone();
-        libra_connect::start(connections, front, live, to_spark, clients_closing.clone())
+        libra_connect::start(
+            connections,
+            front,
+            port_services::connect(all),
+            live,
+            to_spark,
+            clients_closing.clone(),
+        )
     });
 
     // Connects to the other nodes before this node is ready: while it waits for its cluster, operators must be able to

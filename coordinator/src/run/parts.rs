@@ -25,6 +25,7 @@ use crate::checkups::CheckupService;
 use crate::grpc::Services;
 use crate::leases::{LeaseService, NodeLeases};
 use crate::node_metrics::{self, LeaseSlot, SparkMetrics};
+use crate::port_services;
 
 /// The parts of a coordinator, apart from its actors.
 pub(super) struct Parts {
@@ -147,11 +148,16 @@ impl Parts {
             leases: LeaseService::new(peer_identity.clone(), self.leases.clone()),
             checkups: CheckupService {
                 peer_identity: peer_identity.clone(),
-                service: self.service.for_ports(),
+                cluster: self.service.cluster.clone(),
             },
             peer: PeerService::new(peer_identity, results, history, live, closing),
-            admin: AdminService::new(front.clone(), self.peers.clone()),
-            service: self.service.for_ports(),
+            admin: AdminService::new(
+                front.clone(),
+                port_services::admin(&self.service),
+                self.peers.clone(),
+            ),
+            cluster: self.service.cluster.clone(),
+            core: self.service.core.clone(),
             requires_node_certificates: tls.node_ca.is_some() && !tls.optional,
         }
     }

@@ -419,7 +419,7 @@ async fn everybody_sees_what_the_api_would_show_them() {
             lifetime: None,
         };
         let caller = Caller::anonymous(Instant::now() + Duration::from_secs(10));
-        let (token, _) = node.service.create_token(&caller, new).await.unwrap();
+        let (token, _) = node.service.users.create_token(&caller, new).await.unwrap();
         format!("Bearer {token}")
     };
     let (ann, bob, eve) = (

@@ -183,7 +183,12 @@ pub(crate) async fn token_with_role(
         role: role.to_owned(),
         lifetime,
     };
-    let (token, record) = node.service.create_token(&operator, new).await.unwrap();
+    let (token, record) = node
+        .service
+        .users
+        .create_token(&operator, new)
+        .await
+        .unwrap();
     (record.id, [("authorization", format!("Bearer {token}"))])
 }
 
@@ -261,7 +266,11 @@ async fn an_answer_breaks_off_when_its_token_is_revoked() {
     let revoke = async {
         tokio::time::sleep(Duration::from_millis(200)).await;
         let operator = Caller::anonymous(Instant::now() + Duration::from_secs(10));
-        node.service.revoke_token(&operator, &id).await.unwrap();
+        node.service
+            .users
+            .revoke_token(&operator, &id)
+            .await
+            .unwrap();
     };
     let limit = Duration::from_secs(10);
     let all = tokio::time::timeout(limit, async { tokio::join!(events, waiting, revoke) });
@@ -320,7 +329,11 @@ async fn a_revoked_token_ends_what_it_began() {
         assert_eq!(accepted.status, 202, "{}", accepted.text());
     }
     let operator = Caller::anonymous(Instant::now() + Duration::from_secs(10));
-    node.service.revoke_token(&operator, &id).await.unwrap();
+    node.service
+        .users
+        .revoke_token(&operator, &id)
+        .await
+        .unwrap();
     for (job, state) in [(1, "cancelled"), (2, "queued")] {
         let path = format!("/api/v1/statements/job-{job}");
         let statement = node.client.get_with(&path, &second).await;
@@ -395,9 +408,14 @@ async fn a_changed_credential_lets_nobody_in() {
             role: String::new(),
             lifetime: None,
         };
-        let (token, record) = node.service.create_token(&operator, new).await.unwrap();
+        let (token, record) = node
+            .service
+            .users
+            .create_token(&operator, new)
+            .await
+            .unwrap();
         if user == "revoked" {
-            let revoked = node.service.revoke_token(&operator, &record.id).await;
+            let revoked = node.service.users.revoke_token(&operator, &record.id).await;
             revoked.unwrap();
         }
         tokens.push((user, token));

@@ -190,10 +190,18 @@ async fn two_administrators_who_revoke_each_others_token_leave_one() {
             role: "admin".to_owned(),
             lifetime: None,
         };
-        ids.push(node.service.create_token(&caller, new).await.unwrap().1.id);
+        ids.push(
+            node.service
+                .users
+                .create_token(&caller, new)
+                .await
+                .unwrap()
+                .1
+                .id,
+        );
     }
     let (carol, _) = token(&node, "carol", None).await;
-    let revoke = async |id: &str| node.service.revoke_token(&caller, id).await;
+    let revoke = async |id: &str| node.service.users.revoke_token(&caller, id).await;
     let both = tokio::join!(revoke(&ids[0]), revoke(&ids[1]));
     let (left, refused) = match both {
         (Ok(_), Err(error)) => (&ids[1], error),
@@ -256,7 +264,11 @@ async fn a_user_of_the_provider_gets_groups_of_libra_and_can_be_disabled() {
         issuer.token("ann", &json!({ "groups": ["staff"] })),
         ["ann".to_owned()],
     );
-    node.service.add_members(&admin, "hr", &ann).await.unwrap();
+    node.service
+        .users
+        .add_members(&admin, "hr", &ann)
+        .await
+        .unwrap();
     assert_eq!(me(&node, &jwt).await.json["groups"], json!(["hr", "staff"]));
 
     let headers = [
@@ -276,6 +288,7 @@ async fn a_user_of_the_provider_gets_groups_of_libra_and_can_be_disabled() {
     assert_eq!(log_in().await.status, StatusCode::SEE_OTHER);
     let refusal = node
         .service
+        .users
         .remove_members(&admin, "staff", &ann)
         .await
         .unwrap_err();
@@ -285,6 +298,7 @@ async fn a_user_of_the_provider_gets_groups_of_libra_and_can_be_disabled() {
     );
 
     node.service
+        .users
         .disable_user(&admin, "ann", false)
         .await
         .unwrap();

@@ -216,12 +216,16 @@ async fn settings_that_spark_fixes_are_named() {
 async fn the_first_endpoint_that_is_added_does_not_replace_those_of_the_file() {
     let node = TestNode::isolated().await;
     let caller = node.service.caller(Instant::now());
-    let added = node.service.add_endpoint(&caller, "sc://other", 0).await;
+    let added = node
+        .service
+        .servers
+        .add_endpoint(&caller, "sc://other", 0)
+        .await;
     assert!(added.unwrap().1);
-    let endpoints = node.service.endpoints(&caller).await.unwrap();
+    let endpoints = node.service.servers.endpoints(&caller).await.unwrap();
     let names: Vec<_> = endpoints.iter().map(|it| it.name.as_str()).collect();
     assert_eq!(names, ["sc://127.0.0.1:15002", "sc://other:15002"]);
     let long = format!("sc://h:1/;user_id={}", "x".repeat(10 << 20));
-    let refused = node.service.add_endpoint(&caller, &long, 0).await;
+    let refused = node.service.servers.add_endpoint(&caller, &long, 0).await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidRequest);
 }

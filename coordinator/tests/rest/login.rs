@@ -161,7 +161,11 @@ async fn a_failed_login_says_nothing_about_why() {
     let operator = libra_service::Caller::anonymous(
         tokio::time::Instant::now() + std::time::Duration::from_secs(10),
     );
-    node.service.revoke_token(&operator, &id).await.unwrap();
+    node.service
+        .users
+        .revoke_token(&operator, &id)
+        .await
+        .unwrap();
     let revoked = revoked.replace("Bearer ", "token=");
     let mut pages = Vec::new();
     for form in ["token=wrong", "token=", &revoked] {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use libra_actors::ports::{ResultPart, ResultStorePort};
 use libra_actors::spark::Endpoint;
 use libra_config::Config;
+use libra_coordinator::port_services;
 use libra_proto::registry::{
     Applied, Command, CreateSession, DefaultSession, Finish, Incarnation, Mode, NodeRecord,
     OpenSession, PoolRecord, PutSettings, RegisterNode, ResetSession, ResultManifest, Retire,
@@ -125,7 +126,7 @@ impl TestNode {
         );
         service.mark_started();
         let node = Self {
-            client: Client::new(libra_rest::router(service.for_ports(), options)),
+            client: Client::new(libra_rest::router(port_services::rest(&service), options)),
             service,
             live,
             history,

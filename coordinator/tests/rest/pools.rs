@@ -61,7 +61,12 @@ impl<'a> User<'a> {
             role: role.to_owned(),
             lifetime: None,
         };
-        let (token, _) = node.service.create_token(&operator, new).await.unwrap();
+        let (token, _) = node
+            .service
+            .users
+            .create_token(&operator, new)
+            .await
+            .unwrap();
         let authorization = format!("Bearer {token}");
         Self {
             node,

@@ -178,6 +178,7 @@ async fn changes_at_the_same_time_do_not_undo_each_other() {
         .map(|key| FieldChanges::default().with("config", json!({ key: "1" })));
     let calls = changes.iter().map(|it| {
         node.service
+            .servers
             .put_server_group(&caller, &name, it, OtherSettings::KeepExcept(&[]))
     });
     futures::future::try_join_all(calls).await.unwrap();
@@ -374,7 +375,7 @@ async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
             .options()
             .endpoints
             .set_catalog(&server.id, reported);
-        let groups = node.service.server_groups(&caller).await.unwrap();
+        let groups = node.service.servers.server_groups(&caller).await.unwrap();
         assert_eq!(groups[1].lacks_shared_catalog, lacks, "{reported:?}");
     }
     node.stop().await;
@@ -386,7 +387,7 @@ async fn a_group_says_when_a_server_forgets_operation_ids() {
         let node = node_with("{}").await;
         open_ann(&node, !forgets).await;
         let caller = node.service.caller(Instant::now());
-        let groups = node.service.server_groups(&caller).await.unwrap();
+        let groups = node.service.servers.server_groups(&caller).await.unwrap();
         let reported: Vec<_> = groups.iter().map(|it| it.forgets_operations).collect();
         assert_eq!(reported, [false, forgets]);
         node.stop().await;

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use libra_coordinator::port_services;
 use libra_front::serve_http;
 use libra_front::tls::Connections;
 use libra_proto::registry::Mode;
@@ -30,7 +31,7 @@ async fn served() -> Served {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
-    let router = libra_rest::router(node.service.for_ports(), options.clone());
+    let router = libra_rest::router(port_services::rest(&node.service), options.clone());
     let connections = Connections::from(listener);
     let server = tokio::spawn(serve_http(
         connections,

@@ -91,7 +91,12 @@ async fn two_users_have_sessions_of_one_name() {
         role: "admin".to_owned(),
         lifetime: None,
     };
-    let (admin, _) = node.service.create_token(&operator, admin).await.unwrap();
+    let (admin, _) = node
+        .service
+        .users
+        .create_token(&operator, admin)
+        .await
+        .unwrap();
     let admin = format!("Bearer {admin}");
     let admin = [("authorization", admin.as_str())];
     let all = node.client.get_with("/api/v1/sessions", &admin).await.json;

@@ -111,7 +111,7 @@ macro_rules! calls {
                 let work = async {
                     let Some(node) = destination else {
                         return answer!(self.$name($caller, $message) $(, {
-                            let $service = &self.service;
+                            let $service = &self.services;
                             $answer
                         })?);
                     };
@@ -128,21 +128,21 @@ macro_rules! calls {
 }
 
 calls! {
-    |service, caller, request| {
+    |services, caller, request| {
         here changes Admin add_node(AddNodeRequest) -> AddNodeResponse =
-            AddNodeResponse { members: service.add_node(caller, node(request.node_id)?, request.address).await? };
+            AddNodeResponse { members: services.cluster.add_node(caller, node(request.node_id)?, request.address).await? };
         here changes Admin promote_node(PromoteNodeRequest) -> PromoteNodeResponse =
-            PromoteNodeResponse { members: service.promote_node(caller, node(request.node_id)?).await? };
+            PromoteNodeResponse { members: services.cluster.promote_node(caller, node(request.node_id)?).await? };
         here changes Admin remove_node(RemoveNodeRequest) -> RemoveNodeResponse =
-            RemoveNodeResponse { members: service.remove_node(caller, node(request.node_id)?).await? };
+            RemoveNodeResponse { members: services.cluster.remove_node(caller, node(request.node_id)?).await? };
         leader changes Admin transfer_leadership(TransferLeadershipRequest) -> TransferLeadershipResponse;
         leader changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse;
         here changes Admin undrain_node(UndrainNodeRequest) -> UndrainNodeResponse =
-            UndrainNodeResponse { changed: service.undrain_node(caller, node(request.node_id)?).await? };
+            UndrainNodeResponse { changed: services.cluster.undrain_node(caller, node(request.node_id)?).await? };
         node changes Admin trigger_snapshot(TriggerSnapshotRequest) -> TriggerSnapshotResponse =
-            service.take_snapshot(caller).await?;
+            services.cluster.take_snapshot(caller).await?;
         node diagnoses Observer diagnose(DiagnoseRequest) -> DiagnoseResponse =
-            service.diagnose(caller).await?;
+            services.cluster.diagnose(caller).await?;
         here reads User list_sessions(ListSessionsRequest) -> ListSessionsResponse;
         here reads User get_session(GetSessionRequest) -> GetSessionResponse;
         here changes Admin move_session(MoveSessionRequest) -> MoveSessionResponse;
@@ -157,47 +157,47 @@ calls! {
         here changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse;
         here changes Admin resume_pool(ResumePoolRequest) -> ResumePoolResponse;
         here reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse =
-            ListServerGroupsResponse { server_groups: service.server_groups(caller).await? };
+            ListServerGroupsResponse { server_groups: services.servers.server_groups(caller).await? };
         here reads Observer get_server_group(GetServerGroupRequest) -> GetServerGroupResponse =
-            GetServerGroupResponse { server_group: Some(service.server_group(caller, &id("name", &request.name)?).await?) };
+            GetServerGroupResponse { server_group: Some(services.servers.server_group(caller, &id("name", &request.name)?).await?) };
         here changes Admin set_server_group(SetServerGroupRequest) -> SetServerGroupResponse;
         here changes Admin replace_servers(ReplaceServersRequest) -> ReplaceServersResponse =
-            service.replace_servers(caller, &id("name", &request.name)?, request.force).await?;
+            services.servers.replace_servers(caller, &id("name", &request.name)?, request.force).await?;
         here changes Admin remove_server_group(RemoveServerGroupRequest) -> RemoveServerGroupResponse =
-            RemoveServerGroupResponse { changed: service.remove_server_group(caller, &id("name", &request.name)?).await? };
+            RemoveServerGroupResponse { changed: services.servers.remove_server_group(caller, &id("name", &request.name)?).await? };
         here reads Observer list_endpoints(ListEndpointsRequest) -> ListEndpointsResponse =
-            ListEndpointsResponse { endpoints: service.endpoints(caller).await? };
+            ListEndpointsResponse { endpoints: services.servers.endpoints(caller).await? };
         here changes Admin add_endpoint(AddEndpointRequest) -> AddEndpointResponse;
         here changes Admin change_endpoint(ChangeEndpointRequest) -> ChangeEndpointResponse;
         here changes Admin remove_endpoint(RemoveEndpointRequest) -> RemoveEndpointResponse =
-            RemoveEndpointResponse { warnings: service.remove_endpoint(caller, &request.name, request.force).await? };
+            RemoveEndpointResponse { warnings: services.servers.remove_endpoint(caller, &request.name, request.force).await? };
         here diagnoses Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
         here reads Observer list_locks(ListLocksRequest) -> ListLocksResponse =
-            ListLocksResponse { locks: service.locks(caller).await? };
+            ListLocksResponse { locks: services.servers.locks(caller).await? };
         here changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse =
-            ReleaseLocksResponse { changed: service.release_locks(caller, &request.owner).await? };
+            ReleaseLocksResponse { changed: services.servers.release_locks(caller, &request.owner).await? };
         here reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse =
-            ListTokensResponse { tokens: service.tokens(caller).await? };
+            ListTokensResponse { tokens: services.users.tokens(caller).await? };
         here changes Admin create_token(CreateTokenRequest) -> CreateTokenResponse;
         here changes Admin revoke_token(RevokeTokenRequest) -> RevokeTokenResponse =
-            service.revoke_token(caller, &request.id).await?;
+            services.users.revoke_token(caller, &request.id).await?;
         here reads Observer list_users(ListUsersRequest) -> ListUsersResponse =
-            ListUsersResponse { users: service.users(caller).await? };
+            ListUsersResponse { users: services.users.users(caller).await? };
         here reads User get_user(GetUserRequest) -> GetUserResponse =
-            service.user(caller, &request.name).await?;
+            services.users.user(caller, &request.name).await?;
         here changes Admin disable_user(DisableUserRequest) -> ChangeUserResponse =
-            service.disable_user(caller, &request.name, request.force).await?;
+            services.users.disable_user(caller, &request.name, request.force).await?;
         here changes Admin enable_user(EnableUserRequest) -> ChangeUserResponse =
-            service.enable_user(caller, &request.name).await?;
+            services.users.enable_user(caller, &request.name).await?;
         here changes Admin hand_over(HandOverRequest) -> HandOverResponse =
-            service.hand_over(caller, &request.from, &request.to).await?;
+            services.rights.hand_over(caller, &request.from, &request.to).await?;
         here reads Observer list_groups(ListGroupsRequest) -> ListGroupsResponse =
-            ListGroupsResponse { groups: service.groups(caller).await? };
+            ListGroupsResponse { groups: services.users.groups(caller).await? };
         here changes Admin change_group(ChangeGroupRequest) -> ChangeGroupResponse;
         here reads Observer list_grants(ListGrantsRequest) -> ListGrantsResponse;
         here changes Admin change_grants(ChangeGrantsRequest) -> ChangeGrantsResponse;
         here reads Observer list_settings(ListSettingsRequest) -> ListSettingsResponse =
-            ListSettingsResponse { settings: service.settings(caller).await? };
+            ListSettingsResponse { settings: services.cluster.settings(caller).await? };
         here changes Admin change_settings(ChangeSettingsRequest) -> ChangeSettingsResponse;
     }
 

@@ -24,7 +24,7 @@ impl AdminService {
     /// Returns the leader. `None` if this node is the leader, if there is no leader, or if the call may not be
     /// forwarded.
     pub(super) fn other_leader(&self, call: &Call) -> Option<NodeId> {
-        let leader = self.service.leader();
+        let leader = self.services.core.leader();
         leader.filter(|leader| *leader != self.peers.this_node() && call.may_forward())
     }
 

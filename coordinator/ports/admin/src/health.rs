@@ -2,9 +2,10 @@
 //!
 //! **Invariant:** the status is NOT_SERVING until the node is ready, and as soon as it drains or shuts down.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use libra_service::Service;
+use libra_service::{ClusterService, Core};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
@@ -19,16 +20,16 @@ pub async fn report_not_ready(reporter: &HealthReporter) {
 }
 
 /// Reports each change of the node's readiness, until the future is dropped. Starts with "not ready".
-pub async fn serve_health(reporter: HealthReporter, service: Service) {
+pub async fn serve_health(reporter: HealthReporter, core: Arc<Core>, cluster: Arc<ClusterService>) {
     let mut clock = interval(CHECK_INTERVAL);
     clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut reported = false;
     loop {
         clock.tick().await;
-        let caller = service.caller(Instant::now());
+        let caller = core.caller(Instant::now());
         let ready = tokio::select! {
-            ready = service.ready(&caller) => ready.is_ok(),
-            () = service.drained() => false,
+            ready = cluster.ready(&caller) => ready.is_ok(),
+            () = core.drained() => false,
         };
         if ready != reported {
             report(&reporter, ready).await;

@@ -3,7 +3,7 @@
 //! - `calls`: the gRPC service, with a table of its calls. `call`: caller and deadline of a call. `forward`: calls that
 //!   another node must answer.
 //! - `requests`, `users`: the calls that need more than one expression. `responses`: converts the results of the
-//!   [`Service`] to messages.
+//!   [`Services`] to messages.
 //! - `health`: the standard gRPC health service.
 //!
 //! **Invariant:** no decisions here, and no access to the registry. No wait lasts longer than the call's deadline.
@@ -18,26 +18,47 @@ mod users;
 
 pub use call::HOPS;
 pub use health::{report_not_ready, serve_health};
+use std::sync::Arc;
+
 use libra_front::Front;
 use libra_proto::admin::admin_server::AdminServer;
-use libra_service::Service;
+use libra_service::{
+    AuthService, BatchService, ClusterService, Core, PoolService, ResultService, RightsService,
+    ServerService, SessionService, StatementService, UserService,
+};
 use libra_storage::peer::Peers;
 
 /// Maximum size of a request. A message of `restore` has up to 1 MiB of the backup file.
 const MAX_REQUEST_BYTES: usize = 4 << 20;
 
+/// The services that this port uses.
+#[derive(Clone)]
+pub struct Services {
+    pub core: Arc<Core>,
+    pub auth: Arc<AuthService>,
+    pub servers: Arc<ServerService>,
+    pub rights: Arc<RightsService>,
+    pub pools: Arc<PoolService>,
+    pub users: Arc<UserService>,
+    pub sessions: Arc<SessionService>,
+    pub statements: Arc<StatementService>,
+    pub results: Arc<ResultService>,
+    pub batches: Arc<BatchService>,
+    pub cluster: Arc<ClusterService>,
+}
+
 /// The operators' service of this node. Cheap to clone.
 #[derive(Clone)]
 pub struct AdminService {
     front: Front,
-    service: Service,
+    services: Services,
     peers: Peers,
 }
 
 impl AdminService {
-    pub fn new(front: Front, peers: Peers) -> Self {
+    pub fn new(front: Front, services: Services, peers: Peers) -> Self {
         Self {
-            service: front.service().clone(),
+            services,
             front,
             peers,
         }

@@ -98,10 +98,10 @@ impl AdminService {
                 Err(problem) => tracing::debug!(?problem, "cannot get the status from the leader"),
             }
         }
-        let mut status = self.service.cluster();
+        let mut status = self.services.cluster.cluster();
         if request.with_state_hash {
             call.caller().may_observe()?;
-            (status.applied_index, status.state_hash) = self.service.state_hash().await?;
+            (status.applied_index, status.state_hash) = self.services.cluster.state_hash().await?;
         }
         Ok(status)
     }
@@ -112,10 +112,14 @@ impl AdminService {
         request: TransferLeadershipRequest,
     ) -> Result<TransferLeadershipResponse, Failure> {
         let to = node_opt(request.to_node);
-        let (from, to) = self.service.transfer_leadership(caller, to).await?;
+        let (from, to) = self
+            .services
+            .cluster
+            .transfer_leadership(caller, to)
+            .await?;
         Ok(TransferLeadershipResponse {
             leader: to.0,
-            term: self.service.cluster().term,
+            term: self.services.cluster.cluster().term,
             from_node: from.0,
         })
     }
@@ -126,7 +130,7 @@ impl AdminService {
         request: DrainNodeRequest,
     ) -> Result<DrainNodeResponse, Failure> {
         let node = node(request.node_id)?;
-        let drained = self.service.drain_node(caller, node).await?;
+        let drained = self.services.cluster.drain_node(caller, node).await?;
         Ok(DrainNodeResponse {
             changed: drained.changed,
             sessions_moved: drained.sessions_moved,
@@ -149,7 +153,8 @@ impl AdminService {
             endpoint: text_opt(request.endpoint),
         };
         let listing = self
-            .service
+            .services
+            .sessions
             .sessions(caller, &filter, after.as_ref(), limit);
         let page = listing.await?;
         Ok(ListSessionsResponse {
@@ -165,13 +170,17 @@ impl AdminService {
         request: GetSessionRequest,
     ) -> Result<GetSessionResponse, Failure> {
         let id = id("session_id", &request.session_id)?;
-        let session = self.service.session(caller, &id).await?;
-        let active = self.service.active_statements(caller, &id).await?;
+        let session = self.services.sessions.session(caller, &id).await?;
+        let active = self
+            .services
+            .statements
+            .active_statements(caller, &id)
+            .await?;
         let active = active.iter();
         Ok(GetSessionResponse {
             session: Some(responses::session(session)),
             active_statements: active
-                .map(|it| responses::statement_in_list(&self.service, it))
+                .map(|it| responses::statement_in_list(&self.services, it))
                 .collect(),
         })
     }
@@ -182,8 +191,11 @@ impl AdminService {
         request: CloseSessionRequest,
     ) -> Result<CloseSessionResponse, Failure> {
         let id = id("session_id", &request.session_id)?;
-        self.service.close_session_of_user(caller, &id).await?;
-        let session = self.service.session(caller, &id).await?;
+        self.services
+            .sessions
+            .close_session_of_user(caller, &id)
+            .await?;
+        let session = self.services.sessions.session(caller, &id).await?;
         let session = Some(responses::session(session));
         Ok(CloseSessionResponse { session })
     }
@@ -196,7 +208,11 @@ impl AdminService {
         let id = id("session_id", &request.session_id)?;
         let epoch = (request.epoch != 0).then_some(request.epoch);
         let to = node_opt(request.to_node);
-        let moved = self.service.move_session(caller, &id, epoch, to).await?;
+        let moved = self
+            .services
+            .sessions
+            .move_session(caller, &id, epoch, to)
+            .await?;
         Ok(MoveSessionResponse {
             moved: moved.moved,
             session: Some(responses::session(moved.session)),
@@ -210,7 +226,11 @@ impl AdminService {
         request: RebalanceSessionsRequest,
     ) -> Result<RebalanceSessionsResponse, Failure> {
         let limit = limit_of(request.limit, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)?;
-        let moves = self.service.rebalance_sessions(caller, limit).await?;
+        let moves = self
+            .services
+            .sessions
+            .rebalance_sessions(caller, limit)
+            .await?;
         Ok(RebalanceSessionsResponse { moves })
     }
 
@@ -223,11 +243,13 @@ impl AdminService {
         let after = id_opt("after", &request.after)?;
         let filter = filter_of(request.filter.unwrap_or_default())?;
         let page = self
-            .service
+            .services
+            .statements
             .statements(caller, &filter, after, limit)
             .await?;
         let batches = self
-            .service
+            .services
+            .batches
             .batches_with_table(caller, &filter, after.is_none(), limit)
             .await?;
         let statements = page.statements.iter();
@@ -235,7 +257,7 @@ impl AdminService {
             more_batches: batches.next.is_some(),
             batches: batches.batches.into_iter().map(Into::into).collect(),
             statements: statements
-                .map(|it| responses::statement_in_list(&self.service, it))
+                .map(|it| responses::statement_in_list(&self.services, it))
                 .collect(),
             next: page.next.map(|job| job.to_string()).unwrap_or_default(),
         })
@@ -247,8 +269,12 @@ impl AdminService {
         request: GetStatementRequest,
     ) -> Result<GetStatementResponse, Failure> {
         let job = id("job_id", &request.job_id)?;
-        let statement = self.service.statement(caller, job, None).await?;
-        let statement = Some(responses::statement(&self.service, &statement));
+        let statement = self
+            .services
+            .statements
+            .statement(caller, job, None)
+            .await?;
+        let statement = Some(responses::statement(&self.services, &statement));
         Ok(GetStatementResponse { statement })
     }
 
@@ -264,8 +290,11 @@ impl AdminService {
             return Err(invalid("filter", "", allowed));
         }
         let filter = filter_of(filter)?;
-        let service = &self.service;
-        let cancelling = service.cancel_statements(caller, &filter, limit, request.dry_run);
+        let services = &self.services;
+        let cancelling =
+            services
+                .statements
+                .cancel_statements(caller, &filter, limit, request.dry_run);
         let (cancelled, remaining) = cancelling.await?;
         Ok(CancelStatementsResponse {
             statements: cancelled.into_iter().map(responses::cancelled).collect(),
@@ -278,7 +307,7 @@ impl AdminService {
         caller: &Caller,
         ListPoolsRequest {}: ListPoolsRequest,
     ) -> Result<ListPoolsResponse, Failure> {
-        let pools = self.service.pools(caller).await?;
+        let pools = self.services.pools.pools(caller).await?;
         let pools = pools.into_iter().map(responses::pool).collect();
         Ok(ListPoolsResponse { pools })
     }
@@ -290,7 +319,7 @@ impl AdminService {
     ) -> Result<SetPoolResponse, Failure> {
         let name = id("name", &request.name)?;
         let change = FieldChanges::from_texts::<PoolRecord>(request.settings);
-        let (pool, made) = self.service.put_pool(caller, &name, &change).await?;
+        let (pool, made) = self.services.pools.put_pool(caller, &name, &change).await?;
         let pool = Some(responses::pool(pool));
         Ok(SetPoolResponse { pool, made })
     }
@@ -301,7 +330,7 @@ impl AdminService {
         request: RemovePoolRequest,
     ) -> Result<RemovePoolResponse, Failure> {
         let name = id("name", &request.name)?;
-        self.service.delete_pool(caller, &name).await?;
+        self.services.pools.delete_pool(caller, &name).await?;
         Ok(RemovePoolResponse {})
     }
 
@@ -311,7 +340,7 @@ impl AdminService {
         request: PausePoolRequest,
     ) -> Result<PausePoolResponse, Failure> {
         let name = id("name", &request.name)?;
-        let (pool, changed) = self.service.pause_pool(caller, &name, true).await?;
+        let (pool, changed) = self.services.pools.pause_pool(caller, &name, true).await?;
         let pool = Some(responses::pool(pool));
         Ok(PausePoolResponse { pool, changed })
     }
@@ -322,7 +351,7 @@ impl AdminService {
         request: ResumePoolRequest,
     ) -> Result<ResumePoolResponse, Failure> {
         let name = id("name", &request.name)?;
-        let (pool, changed) = self.service.pause_pool(caller, &name, false).await?;
+        let (pool, changed) = self.services.pools.pause_pool(caller, &name, false).await?;
         let pool = Some(responses::pool(pool));
         Ok(ResumePoolResponse { pool, changed })
     }
@@ -344,7 +373,8 @@ impl AdminService {
             .with("config", request.config);
         let others = OtherSettings::KeepExcept(&request.remove_config);
         Ok(self
-            .service
+            .services
+            .servers
             .put_server_group(caller, &name, &given, others)
             .await?)
     }
@@ -355,7 +385,10 @@ impl AdminService {
         request: AddEndpointRequest,
     ) -> Result<AddEndpointResponse, Failure> {
         let (connection, slots) = (request.connection, request.slots);
-        let adding = self.service.add_endpoint(caller, &connection, slots);
+        let adding = self
+            .services
+            .servers
+            .add_endpoint(caller, &connection, slots);
         let (endpoint, changed) = adding.await?;
         let endpoint = Some(endpoint);
         Ok(AddEndpointResponse { endpoint, changed })
@@ -367,11 +400,13 @@ impl AdminService {
         request: ChangeEndpointRequest,
     ) -> Result<ChangeEndpointResponse, Failure> {
         let (slots, draining) = (request.slots, request.draining);
-        let service = &self.service;
-        let changing = service.change_endpoint(caller, &request.name, slots, draining);
+        let services = &self.services;
+        let changing = services
+            .servers
+            .change_endpoint(caller, &request.name, slots, draining);
         let (endpoint, changed) = changing.await?;
         let stays = if endpoint.draining {
-            service.blocked_sessions(&endpoint.name)
+            services.sessions.blocked_sessions(&endpoint.name)
         } else {
             Vec::new()
         };
@@ -387,9 +422,9 @@ impl AdminService {
         caller: &Caller,
         request: ListPromisesRequest,
     ) -> Result<ListPromisesResponse, Failure> {
-        let mut promises = self.service.promises(caller).await?;
+        let mut promises = self.services.servers.promises(caller).await?;
         if request.check_views {
-            promises.extend(self.service.views_at_risk(caller).await?);
+            promises.extend(self.services.rights.views_at_risk(caller).await?);
         }
         Ok(ListPromisesResponse { promises })
     }
@@ -404,7 +439,7 @@ impl AdminService {
             user: request.user.as_deref(),
             object: request.object.as_deref().map(|it| (it, Naming::Sql)),
         };
-        let grants = self.service.grants(caller, filter).await?;
+        let grants = self.services.rights.grants(caller, filter).await?;
         let grants = grants.into_iter().map(responses::grant).collect();
         Ok(ListGrantsResponse { grants })
     }
@@ -424,7 +459,11 @@ impl AdminService {
             true => GrantChange::Revoke,
             false => GrantChange::Grant,
         };
-        let outcome = self.service.change_rights(caller, grants, change).await?;
+        let outcome = self
+            .services
+            .rights
+            .change_rights(caller, grants, change)
+            .await?;
         Ok(ChangeGrantsResponse {
             changed: outcome.changed,
             warnings: outcome.warnings,
@@ -438,7 +477,7 @@ impl AdminService {
     ) -> Result<ChangeSettingsResponse, Failure> {
         let changes = request.changes.into_iter();
         let changes: Vec<_> = changes.map(|change| (change.name, change.value)).collect();
-        let changing = self.service.change_settings(caller, &changes);
+        let changing = self.services.cluster.change_settings(caller, &changes);
         let (settings, changed) = changing.await?;
         Ok(ChangeSettingsResponse { settings, changed })
     }
@@ -458,7 +497,7 @@ impl AdminService {
             kinds: enum_values::<EventKind>("kinds", &request.kinds, "an event kind")?,
             session: text_opt(request.session_id),
         };
-        let watcher = self.service.watch_events(caller, filter).await?;
+        let watcher = self.services.cluster.watch_events(caller, filter).await?;
         Ok(futures::stream::unfold(watcher, |mut watcher| async move {
             let next = watcher.next().await?;
             let message = next.map(|(position, event)| WatchEventsResponse {
@@ -475,7 +514,7 @@ impl AdminService {
         request: BackupRequest,
     ) -> Result<impl Stream<Item = Result<BackupResponse, ServiceError>> + Send + use<>, Failure>
     {
-        let parts = self.service.backup(caller, request).await?;
+        let parts = self.services.cluster.backup(caller, request).await?;
         Ok(parts.map(|part| part.map(|part| BackupResponse { part: Some(part) })))
     }
 
@@ -496,7 +535,7 @@ impl AdminService {
             Some(restore_request::Part::Data(bytes)) => Ok(bytes),
             _ => Err(invalid("part", "start", "`data` after the first")),
         });
-        self.service.restore(caller, start, bytes).await
+        self.services.cluster.restore(caller, start, bytes).await
     }
 }
 

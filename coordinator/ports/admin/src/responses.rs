@@ -7,9 +7,9 @@ use libra_proto::admin::{
 use libra_proto::registry::{self, ResultManifest};
 use libra_proto::secrets;
 use libra_proto::types::JobId;
-use libra_service::{
-    CancelOutcome, ListedGrant, PoolSnapshot, Service, SessionSnapshot, StatementSnapshot,
-};
+use libra_service::{CancelOutcome, ListedGrant, PoolSnapshot, SessionSnapshot, StatementSnapshot};
+
+use crate::Services;
 
 /// In lists, a statement's text is cut after this many characters.
 const MAX_LISTED_CODE_CHARS: usize = 200;
@@ -74,8 +74,8 @@ pub(super) fn grant(ListedGrant { record, warning }: ListedGrant) -> Grant {
 }
 
 /// A statement for a list, with its text cut.
-pub(super) fn statement_in_list(service: &Service, snapshot: &StatementSnapshot) -> Statement {
-    let mut message = statement(service, snapshot);
+pub(super) fn statement_in_list(services: &Services, snapshot: &StatementSnapshot) -> Statement {
+    let mut message = statement(services, snapshot);
     if let Some((end, _)) = message.code.char_indices().nth(MAX_LISTED_CODE_CHARS) {
         message.code.truncate(end);
         message.code_cut = true;
@@ -84,13 +84,13 @@ pub(super) fn statement_in_list(service: &Service, snapshot: &StatementSnapshot)
 }
 
 /// A statement with its whole text.
-pub(super) fn statement(service: &Service, snapshot: &StatementSnapshot) -> Statement {
+pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> Statement {
     let record = &*secrets::redact_statement(&snapshot.record);
     let result = |manifest: &ResultManifest| StatementResult {
         rows: manifest.rows,
         bytes: manifest.bytes,
         truncated: manifest.truncated,
-        holders: service.holders(manifest),
+        holders: services.results.holders(manifest),
     };
     Statement {
         job_id: snapshot.job().to_string(),

@@ -22,11 +22,11 @@ impl AdminService {
             role: request.role,
             lifetime: Some(lifetime).filter(|lifetime| !lifetime.is_zero()),
         };
-        let (secret, token) = self.service.create_token(caller, new).await?;
+        let (secret, token) = self.services.users.create_token(caller, new).await?;
         Ok(CreateTokenResponse {
             token: Some(token),
             secret,
-            protects_nothing: !self.service.requires_authentication(),
+            protects_nothing: !self.services.auth.requires_authentication(),
         })
     }
 
@@ -37,9 +37,12 @@ impl AdminService {
     ) -> Result<ChangeGroupResponse, Failure> {
         let (name, users) = (&request.name, &request.users);
         Ok(if request.remove {
-            self.service.remove_members(caller, name, users).await?
+            self.services
+                .users
+                .remove_members(caller, name, users)
+                .await?
         } else {
-            self.service.add_members(caller, name, users).await?
+            self.services.users.add_members(caller, name, users).await?
         })
     }
 }

@@ -24,7 +24,7 @@ use libra_proto::spark::{
 };
 use libra_proto::types::JobId;
 use libra_service::{
-    Caller, Credentials, ErrorCode, Limit, NewClientSession, PoolName, Service, ServiceError,
+    Caller, Credentials, ErrorCode, Limit, NewClientSession, PoolName, ServiceError,
     client_session_id,
 };
 use libra_storage::live::LiveStatuses;
@@ -42,12 +42,13 @@ use super::status::{malformed, session_moves};
 use super::upstreams::{Upstream, Upstreams};
 use super::watched::reattach_response;
 use super::wire::put_bytes;
+use crate::Services;
 
 /// The Spark Connect service of this node. A handle, cheap to clone.
 #[derive(Clone)]
 pub(super) struct Connect {
     front: Front,
-    pub(super) service: Service,
+    pub(super) services: Services,
     pub(super) upstreams: Upstreams,
     pub(super) operations: Operations,
 }
@@ -103,12 +104,16 @@ pub(super) struct Call {
 }
 
 impl Connect {
-    pub(super) fn new(front: Front, live: LiveStatuses, options: ClientOptions) -> Self {
-        let service = front.service().clone();
+    pub(super) fn new(
+        front: Front,
+        services: Services,
+        live: LiveStatuses,
+        options: ClientOptions,
+    ) -> Self {
         Self {
-            upstreams: Upstreams::new(service.clone(), options),
-            operations: Operations::new(service.clone(), live),
-            service,
+            upstreams: Upstreams::new(services.clone(), options),
+            operations: Operations::new(services.clone(), live),
+            services,
             front,
         }
     }
@@ -159,16 +164,17 @@ impl Connect {
         if method == Method::ExecutePlan && ids.operation_id.is_none() {
             ids.operation_id = Some(uuid::Uuid::new_v4().to_string());
         }
-        self.service
+        self.services
+            .auth
             .check_client_name(&caller, "user_id", &ids.user_id)?;
         let claimed = (!access.has_named_user()).then(|| claimed_user(&ids.user_id));
         let caller = caller.with_unchecked_name(claimed);
         if method == Method::ReleaseSession {
             return Ok(one_message(
-                parked::release_session(&self.service, &caller, &ids).await?,
+                parked::release_session(&self.services, &caller, &ids).await?,
             ));
         }
-        if let Some(answer) = parked::answer(&self.service, &caller, method, &ids, &first).await? {
+        if let Some(answer) = parked::answer(&self.services, &caller, method, &ids, &first).await? {
             return Ok(one_message(answer));
         }
         let new = NewClientSession {
@@ -186,10 +192,18 @@ impl Connect {
             if method == Method::ExecutePlan
                 && let Some(session) = client_session_id(caller.user(), &ids.session_id)
             {
-                self.service.wait_for_drain(&caller, &session).await;
+                self.services
+                    .sessions
+                    .wait_for_drain(&caller, &session)
+                    .await;
             }
             let upstream = self.upstreams.find(&caller, method, &ids, new).await?;
-            let is_new = |id| self.service.client_operation(&upstream.id, id).is_none();
+            let is_new = |id| {
+                self.services
+                    .operations
+                    .client_operation(&upstream.id, id)
+                    .is_none()
+            };
             let call = Call {
                 access: access.clone(),
                 is_unsent: method == Method::ExecutePlan
@@ -198,7 +212,7 @@ impl Connect {
                 method,
                 path: parts.uri,
                 headers: parts.headers,
-                rights: self.service.statement_access(&caller),
+                rights: self.services.rights.statement_access(&caller),
                 caller,
                 ids,
                 query,
@@ -230,7 +244,8 @@ impl Connect {
         let request = ReattachExecuteRequest::decode(message.clone()).ok()?;
         let session = client_session_id(caller.user(), &ids.session_id)?;
         let record = self
-            .service
+            .services
+            .operations
             .client_operation(&session, &request.operation_id)
             .filter(|it| !it.state().has_ended() && caller.may_continue(Some(it)))?;
         let last_response = request.last_response_id.as_deref();
@@ -243,9 +258,10 @@ impl Connect {
     /// abandoned during a long start.
     fn stream_while_parked(&self, caller: &Caller, ids: &RequestIds) -> Option<OperationStream> {
         let session = client_session_id(caller.user(), &ids.session_id)
-            .filter(|it| self.service.is_parked(it))?;
+            .filter(|it| self.services.sessions.is_parked(it))?;
         let record = self
-            .service
+            .services
+            .operations
             .client_operation(&session, ids.operation_id.as_deref()?)?;
         let waits = is_reattachable(&record)
             && record.left_behind_in.is_none()
@@ -269,7 +285,8 @@ impl Connect {
             let lost = Arc::clone(&call.upstream);
             if !is_about_connection(&loss) {
                 let reason = loss.message().to_owned();
-                self.service
+                self.services
+                    .sessions
                     .continue_client_session(&lost.id, &lost.incarnation, reason)
                     .await;
             }
@@ -285,7 +302,7 @@ impl Connect {
                 }
                 sleep(MOVE_PAUSE).await;
                 let answer = parked::answer(
-                    &self.service,
+                    &self.services,
                     &call.caller,
                     call.method,
                     &call.ids,
@@ -297,7 +314,7 @@ impl Connect {
                 let (ids, new) = (&call.ids, NewClientSession::default());
                 let upstream = self.upstreams.find(&call.caller, call.method, ids, new);
                 call.upstream = upstream.await?;
-                let endpoints = &self.service.options().endpoints;
+                let endpoints = &self.services.core.options().endpoints;
                 let refuses = endpoints.refuses_connections(lost.client.endpoint().name());
                 if !refuses || !Arc::ptr_eq(&call.upstream, &lost) {
                     break;
@@ -323,7 +340,10 @@ impl Connect {
                 let response = connect
                     .dispatch_until_moved(call.clone(), message.clone())
                     .await;
-                let record = connect.service.client_operation(&call.upstream.id, id);
+                let record = connect
+                    .services
+                    .operations
+                    .client_operation(&call.upstream.id, id);
                 match record.filter(|it| has_no_server(&response) && !it.state().has_ended()) {
                     Some(record) if is_reattachable(&record) => return reattach_response(),
                     Some(_) => {}
@@ -369,7 +389,10 @@ impl Connect {
         let request = GetStatusRequest::decode(message.clone()).map_err(malformed)?;
         let ids = request.operation_status.unwrap_or_default().operation_ids;
         let may_read = |id: &String| {
-            let record = self.service.client_operation(&call.upstream.id, id);
+            let record = self
+                .services
+                .operations
+                .client_operation(&call.upstream.id, id);
             call.caller.may_continue(record.as_deref())
         };
         if ids.is_empty() || !ids.iter().all(may_read) {
@@ -423,9 +446,9 @@ impl Connect {
     ) -> Result<http::Response<Body>, Failure> {
         // An upload commits nothing, and its messages cannot be sent again. So the plug-in must get the latest grants
         // before the upload starts. The plug-in must also learn if rights are no longer checked.
-        let checks_rights = self.service.checks_rights(&call.caller);
+        let checks_rights = self.services.rights.checks_rights(&call.caller);
         if checks_rights {
-            self.service.read_index(&call.caller).await?;
+            self.services.core.read_index(&call.caller).await?;
         }
         let client = &call.upstream.client;
         if let Some(state) = client
@@ -479,7 +502,8 @@ impl Connect {
     async fn interrupt(&self, call: Call, request: Bytes) -> Result<http::Response<Body>, Failure> {
         let which = parked::interrupt_target(&request)?;
         let interrupted =
-            self.service
+            self.services
+                .operations
                 .interrupt_operations(&call.caller, &call.upstream.id, &which);
         let interrupted = interrupted.await?;
         if call.caller.has_expired() {
@@ -551,8 +575,8 @@ impl Connect {
     /// Tells the registry that the session is not idle.
     fn send_heartbeat(&self, call: &Call) {
         if call.upstream.needs_heartbeat() {
-            let (service, id) = (self.service.clone(), call.upstream.id.clone());
-            tokio::spawn(async move { service.touch_client_session(&id).await });
+            let (services, id) = (self.services.clone(), call.upstream.id.clone());
+            tokio::spawn(async move { services.sessions.touch_client_session(&id).await });
         }
     }
 }

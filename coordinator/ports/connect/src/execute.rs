@@ -14,7 +14,7 @@ use libra_proto::registry::{StatementError, StatementRecord, StatementState, Wri
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};
 use libra_proto::types::{ErrorClass, JobId, PoolName, cannot_set, job_property_set_by};
-use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, Service, ServiceError};
+use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, ServiceError};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
 use tonic::body::Body;
@@ -31,6 +31,7 @@ use super::upstreams::Upstream;
 use super::watched::{
     EarlyEnd, HoldBack, Listener, StreamEvent, WatchedBody, read_to_end, reattach_response,
 };
+use crate::Services;
 
 /// Longest time that one call waits for a slot. The client then continues the wait with a new call, because proxies
 /// abort longer calls.
@@ -53,7 +54,7 @@ impl Connect {
         mut call: Call,
         message: Bytes,
     ) -> Result<http::Response<Body>, Failure> {
-        let max = self.service.config().limits.code_bytes;
+        let max = self.services.core.config().limits.code_bytes;
         let execution = Execution::read(&message, max);
         let operation_id = call.ids.operation_id.clone().unwrap_or_default();
         let plan = call.with_spark_user(&message, Some(&operation_id))?;
@@ -66,7 +67,8 @@ impl Connect {
         if let Some(key) = job_property_set_by(&operation.code) {
             operation.failed = Some(cannot_set(key));
             let refused = self
-                .service
+                .services
+                .operations
                 .begin_operation(&call.caller, operation)
                 .await?;
             return Err(status::ended(&refused).into());
@@ -78,14 +80,14 @@ impl Connect {
                 let _turn = call.upstream.analyses.acquire().await;
                 let response = self.send_unrecorded(&call, plan).await?;
                 let analysis = Analysis {
-                    service: self.service.clone(),
+                    services: self.services.clone(),
                     caller: call.caller,
                     operation: Some(operation),
                 };
                 let early_end = pending().boxed();
                 Ok(WatchedBody::response(response, analysis, early_end, None))
             }
-            Kind::ResourceProfile if self.service.config().limits_applications() => {
+            Kind::ResourceProfile if self.services.core.config().limits_applications() => {
                 let allowed =
                     "none, because spark.launch.limits holds for all executors of a session";
                 Err(ServiceError::invalid("resource profile", "of a DataFrame", allowed).into())
@@ -97,8 +99,11 @@ impl Connect {
                 }
                 if operation.only_reads && operation.reattachable {
                     let is_allowed = |others| {
-                        self.service
-                            .may_send_before_commit(&call.caller, &operation, others)
+                        self.services.operations.may_send_before_commit(
+                            &call.caller,
+                            &operation,
+                            others,
+                        )
                     };
                     if let Some(permit) = self.operations.send_before_commit(is_allowed) {
                         return self
@@ -132,9 +137,10 @@ impl Connect {
         }
         if upstream.keeps_state && end.is_none_or(|it| it.code() != Code::Ok) {
             // Another node may have moved the session. Without a leader, this node uses what it knows.
-            let _ = self.service.read_index(&call.caller).await;
+            let _ = self.services.core.read_index(&call.caller).await;
             if !self
-                .service
+                .services
+                .sessions
                 .is_client_session(&upstream.id, &upstream.incarnation)
             {
                 return Err(status::session_moves().into());
@@ -147,13 +153,17 @@ impl Connect {
     /// statement were stored now, the next server could not know that it has never run.
     async fn check_server(&self, call: &Call, operation: &ClientOperation) -> Result<(), Status> {
         let (upstream, id) = (&call.upstream, &operation.operation_id);
-        let endpoints = &self.service.options().endpoints;
+        let endpoints = &self.services.core.options().endpoints;
         // A query can run again, so it need not wait for an answer from a server that seems to be there.
         let is_worth_asking = !operation.only_reads
             || endpoints.refuses_connections(upstream.client.endpoint().name());
         if !upstream.keeps_state
             || !is_worth_asking
-            || self.service.client_operation(&upstream.id, id).is_some()
+            || self
+                .services
+                .operations
+                .client_operation(&upstream.id, id)
+                .is_some()
         {
             return Ok(());
         }
@@ -180,7 +190,11 @@ impl Connect {
 
     pub(super) fn has_unreported_loss(&self, call: &Call) -> bool {
         let session = &call.upstream.id;
-        call.upstream.keeps_state && self.service.has_unreported_loss(&call.caller, session)
+        call.upstream.keeps_state
+            && self
+                .services
+                .sessions
+                .has_unreported_loss(&call.caller, session)
     }
 
     /// Returns the statement that is stored for the operation of a call.
@@ -195,7 +209,7 @@ impl Connect {
             session: call.upstream.id.clone(),
             operation_id,
             pool: pool.map_or_else(
-                || self.service.default_pool(&call.caller),
+                || self.services.pools.default_pool(&call.caller),
                 |pool| pool.to_string(),
             ),
             code: execution.code,
@@ -268,11 +282,14 @@ impl Connect {
         operation: ClientOperation,
         plan: Vec<Bytes>,
     ) -> Result<(Arc<StatementRecord>, Option<OperationStream>), Failure> {
-        let (service, operations) = (self.service.clone(), self.operations.clone());
+        let (services, operations) = (self.services.clone(), self.operations.clone());
         let (caller, upstream) = (call.caller.clone(), Arc::clone(&call.upstream));
         let query = call.query.clone();
         let begun = tokio::spawn(async move {
-            let record = service.begin_operation(&caller, operation).await?;
+            let record = services
+                .operations
+                .begin_operation(&caller, operation)
+                .await?;
             let is_open = !record.state().has_ended();
             if let Some(query) = query.filter(|_| is_open && is_reattachable(&record)) {
                 let (job, upstream) = (JobId(record.job), Arc::clone(&upstream));
@@ -297,7 +314,11 @@ impl Connect {
         if is_ended_by_libra(record) || !call.upstream.has_run(record) {
             return Err(status::ended(record).into());
         }
-        let age_ms = self.service.now_ms().saturating_sub(record.completed_at_ms);
+        let age_ms = self
+            .services
+            .core
+            .now_ms()
+            .saturating_sub(record.completed_at_ms);
         if age_ms > REPLAYABLE_MS {
             return Err(status::operation_abandoned(&record.operation_id).into());
         }
@@ -311,7 +332,7 @@ impl Connect {
         &self,
         record: &StatementRecord,
     ) -> Result<Option<Arc<StatementRecord>>, Failure> {
-        let started = self.service.until_started(JobId(record.job));
+        let started = self.services.operations.until_started(JobId(record.job));
         let limit = if is_reattachable(record) {
             MAX_SLOT_WAIT
         } else {
@@ -322,7 +343,7 @@ impl Connect {
                 Ok(started) => started?,
                 Err(_) => return Ok(None),
             },
-            () = self.service.drained() => {
+            () = self.services.core.drained() => {
                 let error = ServiceError::new(ErrorCode::Draining, "this node is shutting down");
                 return Err(error.into());
             }
@@ -363,11 +384,11 @@ impl Connect {
         stream: OperationStream,
         reattachable: bool,
     ) -> http::Response<Body> {
-        let (service, access) = (self.service.clone(), call.access.clone());
+        let (services, access) = (self.services.clone(), call.access.clone());
         let has_submitted = access.has_submitted(stream.job());
         let early_end = async move {
             tokio::select! {
-                () = service.drained(), if reattachable => EarlyEnd::Reattach,
+                () = services.core.drained(), if reattachable => EarlyEnd::Reattach,
                 error = access.until_invalid(has_submitted) => {
                     EarlyEnd::Refused(Box::new(Status::unauthenticated(error.message)))
                 }
@@ -409,13 +430,13 @@ impl Connect {
             // A client that has got any response does not send its request again.
             return self.execute(call.into_execution(), query).await;
         }
-        let is_here = self.service.has_client_here(&record);
+        let is_here = self.services.operations.has_client_here(&record);
         if self.operations.has_plan(job, &call.upstream) && !record.state().has_ended() {
             let stream = self
                 .operations
                 .open_stream(&record, Arc::clone(&call.upstream), None);
             if !is_here {
-                self.service.record_client(job, false).await;
+                self.services.operations.record_client(job, false).await;
             }
             return self.run(call.into_execution(), &record, stream).await;
         }
@@ -437,7 +458,11 @@ impl Connect {
                     .operations
                     .open_stream(&record, Arc::clone(&call.upstream), None);
                 if !has_responses {
-                    let age_ms = self.service.now_ms().saturating_sub(record.started_at_ms);
+                    let age_ms = self
+                        .services
+                        .core
+                        .now_ms()
+                        .saturating_sub(record.started_at_ms);
                     sleep(MAX_OPERATION_START_TIME.saturating_sub(Duration::from_millis(age_ms)))
                         .await;
                 }
@@ -450,8 +475,10 @@ impl Connect {
                     return Err(self.end_half_read(job).await.into());
                 }
                 if !is_here {
-                    let service = self.service.clone();
-                    tokio::spawn(async move { service.record_client(job, false).await });
+                    let services = self.services.clone();
+                    tokio::spawn(
+                        async move { services.operations.record_client(job, false).await },
+                    );
                 }
                 Ok(self.watch(&call, response, stream, true))
             }
@@ -466,7 +493,8 @@ impl Connect {
     async fn end_half_read(&self, job: JobId) -> Status {
         let error = result_lost();
         let told = status::of_spark(&error);
-        self.service
+        self.services
+            .operations
             .end_operation(
                 job,
                 StatementState::Failed,
@@ -498,8 +526,8 @@ impl Connect {
             is_whole && is_reattachable(it) && !it.state().has_ended() && !starts_stream(it)
         };
         if let Some(record) = record.filter(gives_up) {
-            let (service, caller) = (self.service.clone(), call.caller.clone());
-            let given_up = give_up(service, caller, Arc::clone(&call.upstream), record);
+            let (services, caller) = (self.services.clone(), call.caller.clone());
+            let given_up = give_up(services, caller, Arc::clone(&call.upstream), record);
             if call.upstream.supports_operation_status {
                 tokio::spawn(given_up);
             } else {
@@ -542,7 +570,10 @@ impl Connect {
     /// When the caller's credential has expired, and the statement was not submitted with this credential.
     fn statement_of(&self, call: &Call) -> Result<Option<Arc<StatementRecord>>, Failure> {
         let id = call.ids.operation_id.as_deref().unwrap_or_default();
-        let record = self.service.client_operation(&call.upstream.id, id);
+        let record = self
+            .services
+            .operations
+            .client_operation(&call.upstream.id, id);
         if !call.caller.may_continue(record.as_deref()) {
             call.access.caller()?;
         }
@@ -576,31 +607,36 @@ fn result_lost() -> StatementError {
 /// operations have already succeeded, and only the commit of their end is missing. A node that died may have lost this
 /// commit, so Spark is asked too.
 async fn give_up(
-    service: Service,
+    services: Services,
     caller: Caller,
     upstream: Arc<Upstream>,
     record: Arc<StatementRecord>,
 ) {
     sleep(END_COMMIT_TIME).await;
     let id = &record.operation_id;
-    let now = service.client_operation(&upstream.id, id);
+    let now = services.operations.client_operation(&upstream.id, id);
     let Some(now) = now.filter(|now| !now.state().has_ended()) else {
         return;
     };
     if now.waits_again && now.has_run_again {
         // Nobody has cancelled it: the client has stopped waiting for the lost server.
         let (job, error) = (JobId(now.job), Some((Written::No, result_lost())));
-        return service
+        return services
+            .operations
             .end_operation(job, StatementState::Failed, error, false, None)
             .await;
     }
-    note_changes(&service, &record, &upstream).await;
+    note_changes(&services, &record, &upstream).await;
     if has_succeeded(&record, &upstream).await {
         let (job, state) = (JobId(record.job), StatementState::Succeeded);
-        return service.end_operation(job, state, None, false, None).await;
+        return services
+            .operations
+            .end_operation(job, state, None, false, None)
+            .await;
     }
     let which = InterruptTarget::Operation(id.clone());
-    let ended = service
+    let ended = services
+        .operations
         .interrupt_operations(&caller, &upstream.id, &which)
         .await;
     if let Err(error) = ended {
@@ -610,7 +646,7 @@ async fn give_up(
 
 /// Adds a query to the history if Spark cannot analyse the query. Successful analyses are not stored.
 struct Analysis {
-    service: Service,
+    services: Services,
     caller: Caller,
     operation: Option<ClientOperation>,
 }
@@ -628,9 +664,13 @@ impl Listener for Analysis {
             failed: Some(*error.error),
             ..self.operation.take()?
         };
-        let (service, caller) = (self.service.clone(), self.caller.clone());
+        let (services, caller) = (self.services.clone(), self.caller.clone());
         tokio::spawn(async move {
-            if let Err(error) = service.begin_operation(&caller, operation).await {
+            if let Err(error) = services
+                .operations
+                .begin_operation(&caller, operation)
+                .await
+            {
                 tracing::debug!(%error, "a failed query is missing in the history");
             }
         });

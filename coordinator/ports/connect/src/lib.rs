@@ -34,6 +34,7 @@ mod wire;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -43,6 +44,9 @@ use libra_actors::spark::ClientOptions;
 use libra_config::Port;
 use libra_front::tls::Connections;
 use libra_front::{Front, PortServer, serve_grpc};
+use libra_service::{
+    AuthService, Core, OperationService, PoolService, RightsService, ServerService, SessionService,
+};
 use libra_storage::live::LiveStatuses;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -60,10 +64,23 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// that they have read.
 const MAX_CONCURRENT_STREAMS: u32 = 10_000;
 
+/// The services that this port uses.
+#[derive(Clone)]
+pub struct Services {
+    pub core: Arc<Core>,
+    pub auth: Arc<AuthService>,
+    pub servers: Arc<ServerService>,
+    pub rights: Arc<RightsService>,
+    pub pools: Arc<PoolService>,
+    pub sessions: Arc<SessionService>,
+    pub operations: Arc<OperationService>,
+}
+
 /// Serves clients until `closing` is cancelled.
 pub fn start(
     connections: Connections,
     front: Front,
+    services: Services,
     live: LiveStatuses,
     dial: Dial,
     closing: CancellationToken,
@@ -72,8 +89,8 @@ pub fn start(
         dial,
         ..ClientOptions::default()
     };
-    let header_bytes = front.service().options().config.limits.header_bytes;
-    let connect = Connect::new(front, live, options);
+    let header_bytes = services.core.options().config.limits.header_bytes;
+    let connect = Connect::new(front, services, live, options);
     let close_idle = connect.upstreams.clone().close_idle();
     let sync = connect.operations.clone().sync_with_registry();
     let server = Server::builder()

@@ -13,7 +13,6 @@ use libra_actors::spark::{OperationState, SparkError, unknown_changes};
 use libra_actors::statement::{end_of_cancelled, end_of_failed};
 use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::types::{ErrorClass, JobId, SessionId};
-use libra_service::Service;
 use libra_storage::live::LiveStatuses;
 use parking_lot::Mutex;
 use tokio::time::{interval, sleep};
@@ -24,6 +23,7 @@ use super::queries::Queries;
 use super::status;
 use super::upstreams::Upstream;
 use super::watched::{HoldBack, Listener, StreamEvent};
+use crate::Services;
 
 /// A client that does not reattach within this time after its stream ended counts as disconnected.
 const REATTACH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ const REGISTRY_SYNC_INTERVAL: Duration = Duration::from_secs(3);
 pub(super) struct Operations(Arc<Inner>);
 
 struct Inner {
-    service: Service,
+    services: Services,
     live: LiveStatuses,
     connected: Mutex<HashMap<JobId, ConnectedOperation>>,
     queries: Queries,
@@ -82,9 +82,9 @@ struct ConnectedOperation {
 pub(super) type Plan = Vec<Bytes>;
 
 impl Operations {
-    pub(super) fn new(service: Service, live: LiveStatuses) -> Self {
+    pub(super) fn new(services: Services, live: LiveStatuses) -> Self {
         Self(Arc::new(Inner {
-            service,
+            services,
             live,
             connected: Mutex::default(),
             queries: Queries::default(),
@@ -166,23 +166,25 @@ impl Operations {
         let mut missing = BTreeSet::new();
         loop {
             clock.tick().await;
-            self.0.queries.retain(|job| self.0.service.is_active(job));
+            self.0
+                .queries
+                .retain(|job| self.0.services.operations.is_active(job));
             let here = |(job, operation): (&JobId, &ConnectedOperation)| {
                 (operation.streams > 0).then_some(*job)
             };
             let jobs: Vec<JobId> = self.0.connected.lock().iter().filter_map(here).collect();
             for job in jobs {
-                if self.0.service.is_abandoned(job) {
-                    self.0.service.record_client(job, false).await;
+                if self.0.services.operations.is_abandoned(job) {
+                    self.0.services.operations.record_client(job, false).await;
                 }
             }
-            let in_registry = self.0.service.operations_here();
+            let in_registry = self.0.services.operations.operations_here();
             let is_missing = |job: &JobId| !self.0.connected.lock().contains_key(job);
             let now_missing: BTreeSet<_> = in_registry.into_iter().filter(is_missing).collect();
             // Reports only operations that were missing on this node in two checks in a row. While its client is
             // connecting, an operation can be missing in one check.
             for job in now_missing.intersection(&missing) {
-                self.0.service.record_client(*job, true).await;
+                self.0.services.operations.record_client(*job, true).await;
             }
             missing = now_missing;
         }
@@ -228,18 +230,24 @@ impl Operations {
             if is_reattachable(&record) {
                 sleep(REATTACH_TIMEOUT).await;
             } else {
-                let service = &operations.0.service;
+                let services = &operations.0.services;
                 let has_succeeded = has_succeeded(&record, &upstream).await;
-                note_changes(service, &record, &upstream).await;
+                note_changes(services, &record, &upstream).await;
                 if has_succeeded {
                     operations.forget(job, generation);
-                    return service
+                    return services
+                        .operations
                         .end_operation(job, StatementState::Succeeded, None, false, None)
                         .await;
                 }
             }
             if operations.forget(job, generation) {
-                operations.0.service.record_client(job, true).await;
+                operations
+                    .0
+                    .services
+                    .operations
+                    .record_client(job, true)
+                    .await;
             }
         });
     }
@@ -278,16 +286,23 @@ impl Operations {
 }
 
 /// Records what an operation has changed in its session, if its client has not waited for the last response.
-pub(super) async fn note_changes(service: &Service, record: &StatementRecord, upstream: &Upstream) {
+pub(super) async fn note_changes(
+    services: &Services,
+    record: &StatementRecord,
+    upstream: &Upstream,
+) {
     let forwarded = record.forwarded.as_ref();
     if !upstream.keeps_state || forwarded.is_some_and(|it| it.leaves_session_unchanged) {
         return;
     }
-    let known = service.session_state(&upstream.id);
+    let known = services.sessions.session_state(&upstream.id);
     let spark = upstream.client.session(&upstream.incarnation);
     // After an error, the next statement that changes the session reports these changes too.
     if let Ok(changes) = spark.state_changes(known.as_deref()).await {
-        service.note_session_state(&upstream.id, changes).await;
+        services
+            .operations
+            .note_session_state(&upstream.id, changes)
+            .await;
     }
 }
 
@@ -331,7 +346,7 @@ impl OperationStream {
 
     /// Whether the operation's statement has not ended.
     pub(super) fn is_active(&self) -> bool {
-        self.operations.0.service.is_active(self.job())
+        self.operations.0.services.operations.is_active(self.job())
     }
 
     /// Starts to commit the end of the operation. Some versions of Spark cannot be asked afterwards how an operation
@@ -348,10 +363,10 @@ impl OperationStream {
         let status = status.filter(|_| self.record.can_write());
         let (tells_written, operations) = (status.is_some(), self.operations.clone());
         self.has_ended = true;
-        let Inner { service, live, .. } = &*self.operations.0;
+        let Inner { services, live, .. } = &*self.operations.0;
         live.clear(self.job());
         self.operations.0.queries.remove(self.job());
-        let (job, limits, service) = (self.job(), service.clone(), service.clone());
+        let (job, limits, services) = (self.job(), services.operations.clone(), services.clone());
         let (record, upstream) = (Arc::clone(&self.record), Arc::clone(&self.upstream));
         let is_cancelled = state == StatementState::Cancelled;
         let forwarded = record.forwarded.as_ref();
@@ -361,7 +376,7 @@ impl OperationStream {
         let may_change_session = upstream.keeps_state && !only_reads;
         let committed = tokio::spawn(async move {
             let changes = if may_change_session {
-                let known = service.session_state(&upstream.id);
+                let known = services.sessions.session_state(&upstream.id);
                 let spark = upstream.client.session(&upstream.incarnation);
                 let changes = spark.state_changes(known.as_deref());
                 changes.await.map(Some)
@@ -375,7 +390,8 @@ impl OperationStream {
                     let error = unknown_changes(&lost.to_string());
                     let written = record.written_if_it_can(Written::Unknown);
                     let status = status::with_written(&status::of_spark(&error), written);
-                    service
+                    services
+                        .operations
                         .end_operation(
                             job,
                             StatementState::Failed,
@@ -388,7 +404,8 @@ impl OperationStream {
                 }
             };
             if state == StatementState::Succeeded {
-                service
+                services
+                    .operations
                     .end_operation(job, state, None, false, changes)
                     .await;
                 return None;
@@ -405,12 +422,13 @@ impl OperationStream {
             };
             let status = status.map(|it| operations.error_for_client(&it, failure.as_ref()));
             let keeps_slot = spark.may_have_tasks(&record.operation_id).await;
-            service
+            services
+                .operations
                 .end_operation(job, state, failure, keeps_slot, changes)
                 .await;
             if state == StatementState::Cancelled
                 && tells_written
-                && let Some(error) = service.limit_error(job).await
+                && let Some(error) = services.operations.limit_error(job).await
             {
                 return Some(Box::new(status::with_written(
                     &status::of_spark(&error),
@@ -454,8 +472,9 @@ impl Listener for OperationStream {
             StreamEvent::StreamStarted(query) => {
                 // The client gets the response only after the commit, so that the registry never lacks a running
                 // streaming query.
-                let (service, job) = (self.operations.0.service.clone(), self.job());
-                let recorded = async move { service.record_streaming_query(job, query).await };
+                let (services, job) = (self.operations.0.services.clone(), self.job());
+                let recorded =
+                    async move { services.operations.record_streaming_query(job, query).await };
                 Some(recorded.map(|()| None).boxed())
             }
             StreamEvent::Complete | StreamEvent::Ended if starts_stream(&self.record) => {

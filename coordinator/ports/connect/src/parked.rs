@@ -9,7 +9,7 @@ use libra_proto::spark::{
     ExecutePlanResponse, FetchErrorDetailsResponse, InterruptRequest, InterruptResponse,
     ReleaseExecuteRequest, ReleaseExecuteResponse, ReleaseSessionResponse,
 };
-use libra_service::{Caller, InterruptTarget, Service, client_session_id};
+use libra_service::{Caller, InterruptTarget, client_session_id};
 use prost::Message as _;
 use tonic::Status;
 use uuid::Uuid;
@@ -17,11 +17,12 @@ use uuid::Uuid;
 use super::plan::{Execution, Kind};
 use super::request::{Method, RequestIds};
 use super::status::malformed;
+use crate::Services;
 
 /// Closes the session, and returns the response. The node that owns the session stops its operations, and then releases
 /// it in Spark.
 pub(super) async fn release_session(
-    service: &Service,
+    services: &Services,
     caller: &Caller,
     ids: &RequestIds,
 ) -> Result<Vec<u8>, Failure> {
@@ -30,11 +31,12 @@ pub(super) async fn release_session(
         ..ReleaseSessionResponse::default()
     };
     if let Some(id) = client_session_id(caller.user(), &ids.session_id)
-        && let Some(record) = service
+        && let Some(record) = services
+            .sessions
             .client_session(&id)
             .filter(|it| it.state().is_live())
     {
-        service.close_client_session(caller, &id).await?;
+        services.sessions.close_client_session(caller, &id).await?;
         let first = record
             .client
             .map(|it| it.server_side_session_id)
@@ -47,24 +49,30 @@ pub(super) async fn release_session(
 
 /// The response to a call of a parked session. `None` if the session is not parked, or if the call needs a server.
 pub(super) async fn answer(
-    service: &Service,
+    services: &Services,
     caller: &Caller,
     method: Method,
     ids: &RequestIds,
     message: &Bytes,
 ) -> Result<Option<Vec<u8>>, Failure> {
     let id = client_session_id(caller.user(), &ids.session_id);
-    let Some(id) = id.filter(|id| service.is_parked(id)) else {
+    let Some(id) = id.filter(|id| services.sessions.is_parked(id)) else {
         return Ok(None);
     };
-    let client = service.client_session(&id).and_then(|it| it.client);
+    let client = services
+        .sessions
+        .client_session(&id)
+        .and_then(|it| it.client);
     let server_side_session_id = client.unwrap_or_default().server_side_session_id;
     let session_id = ids.session_id.clone();
     let operation_id = ids.operation_id.clone().unwrap_or_default();
     Ok(Some(match method {
         Method::Interrupt => {
             let target = interrupt_target(message)?;
-            let interrupted_ids = service.interrupt_operations(caller, &id, &target).await?;
+            let interrupted_ids = services
+                .operations
+                .interrupt_operations(caller, &id, &target)
+                .await?;
             InterruptResponse {
                 session_id,
                 server_side_session_id,
@@ -73,7 +81,7 @@ pub(super) async fn answer(
             .encode_to_vec()
         }
         Method::ReleaseExecute => {
-            let statement = service.client_operation(&id, &operation_id);
+            let statement = services.operations.client_operation(&id, &operation_id);
             if statement.is_some_and(|it| it.left_behind_in.is_some() && !it.state().has_ended()) {
                 // It still runs on an earlier server.
                 return Ok(None);
@@ -81,7 +89,10 @@ pub(super) async fn answer(
             let request = ReleaseExecuteRequest::decode(message.clone()).map_err(malformed)?;
             if let Some(Release::ReleaseAll(_)) = request.release {
                 let target = InterruptTarget::Operation(request.operation_id);
-                service.interrupt_operations(caller, &id, &target).await?;
+                services
+                    .operations
+                    .interrupt_operations(caller, &id, &target)
+                    .await?;
             }
             ReleaseExecuteResponse {
                 session_id,
@@ -97,7 +108,7 @@ pub(super) async fn answer(
         }
         .encode_to_vec(),
         Method::ExecutePlan
-            if Execution::read(message, service.config().limits.code_bytes).kind
+            if Execution::read(message, services.core.config().limits.code_bytes).kind
                 == Kind::Cleanup =>
         {
             ExecutePlanResponse {

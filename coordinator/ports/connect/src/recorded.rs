@@ -35,10 +35,10 @@ impl Connect {
     ) -> Result<http::Response<Body>, Failure> {
         if only_reads(message.clone()).await {
             let _turn = call.upstream.analyses.acquire().await;
-            if self.service.checks_rights(&call.caller) {
+            if self.services.rights.checks_rights(&call.caller) {
                 // An analysis reveals columns, so it needs the latest grants. The analysis commits nothing, so this
                 // node may not know these grants yet.
-                self.service.read_index(&call.caller).await?;
+                self.services.core.read_index(&call.caller).await?;
             }
             let response = self
                 .send_unrecorded(&call, call.with_spark_user(&message, None)?)
@@ -55,7 +55,7 @@ impl Connect {
                 return Ok(response);
             }
         }
-        let max = self.service.config().limits.code_bytes;
+        let max = self.services.core.config().limits.code_bytes;
         let analysis = Execution::read_analysis(&message, max);
         let plan = call.with_spark_user(&message, None)?;
         let operation = self.operation(&call, analysis, Uuid::new_v4().to_string())?;
@@ -122,12 +122,15 @@ impl Connect {
         if !upstream.keeps_state {
             return Ok(());
         }
-        let known = self.service.session_state(&upstream.id);
+        let known = self.services.sessions.session_state(&upstream.id);
         let spark = upstream.client.session(&upstream.incarnation);
         let changes = spark.state_changes(known.as_deref()).await;
         let changes = changes.map_err(|error| Status::unavailable(error.to_string()))?;
         if known.is_none_or(|known| known.last < changes.last) {
-            self.service.note_session_state(&upstream.id, changes).await;
+            self.services
+                .operations
+                .note_session_state(&upstream.id, changes)
+                .await;
         }
         Ok(())
     }

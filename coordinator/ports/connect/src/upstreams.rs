@@ -9,7 +9,7 @@ use libra_actors::spark::{Client, ClientOptions, supports_operation_status};
 use libra_front::Failure;
 use libra_proto::registry::{Incarnation, SessionRecord, SessionState, StatementRecord};
 use libra_proto::types::SessionId;
-use libra_service::{Caller, NewClientSession, Service, client_session_id};
+use libra_service::{Caller, NewClientSession, client_session_id};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, interval};
@@ -19,6 +19,7 @@ use tonic::body::Body;
 use super::moved::{RenamedBody, ReplacedId};
 use super::request::{Method, MovedTo, RequestIds, SparkUser};
 use super::status;
+use crate::Services;
 
 const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum time between two heartbeats of a session.
@@ -91,15 +92,15 @@ impl Upstream {
 /// Every [`Upstream`] of this node. A handle, cheap to clone.
 #[derive(Clone)]
 pub(super) struct Upstreams {
-    service: Service,
+    services: Services,
     options: ClientOptions,
     open: Arc<Mutex<HashMap<SessionId, Arc<Upstream>>>>,
 }
 
 impl Upstreams {
-    pub(super) fn new(service: Service, options: ClientOptions) -> Self {
+    pub(super) fn new(services: Services, options: ClientOptions) -> Self {
         Self {
-            service,
+            services,
             options,
             open: Arc::default(),
         }
@@ -119,12 +120,16 @@ impl Upstreams {
             return self.connect(id, &earlier, &ids.session_id);
         }
         let open = self.open.lock().get(&id).cloned();
-        let open = open.filter(|it| self.service.is_client_session(&id, &it.incarnation));
+        let open = open.filter(|it| {
+            self.services
+                .sessions
+                .is_client_session(&id, &it.incarnation)
+        });
         let upstream = if let Some(upstream) = open {
             *upstream.last_used.lock() = Instant::now();
             upstream
         } else {
-            let known = self.service.client_session(&id);
+            let known = self.services.sessions.client_session(&id);
             let state = known.as_ref().map(SessionRecord::state);
             let record = match known.filter(|record| record.state() == SessionState::Open) {
                 Some(record) => record,
@@ -134,7 +139,10 @@ impl Upstreams {
                         needs_server: true,
                         ..new
                     };
-                    self.service.open_client_session(caller, &id, new).await?
+                    self.services
+                        .sessions
+                        .open_client_session(caller, &id, new)
+                        .await?
                 }
             };
             let upstream = self.connect(id.clone(), &record, &ids.session_id)?;
@@ -143,7 +151,7 @@ impl Upstreams {
         };
         if method.opens_sessions() {
             let endpoint = upstream.client.endpoint().name();
-            self.service.refuse_if_dead(endpoint)?;
+            self.services.servers.refuse_if_dead(endpoint)?;
         }
         Ok(upstream)
     }
@@ -156,11 +164,12 @@ impl Upstreams {
         ids: &RequestIds,
     ) -> Option<SessionRecord> {
         let statement = self
-            .service
+            .services
+            .operations
             .client_operation(id, ids.operation_id.as_deref()?)?;
         let incarnation = statement.left_behind_in.as_deref()?;
         // The server may be stopped once the operation has ended, and clients repeat a release that fails.
-        let endpoints = &self.service.options().endpoints;
+        let endpoints = &self.services.core.options().endpoints;
         let has_server = matches!(endpoints.of_session(&statement.endpoint), Ok(Some(_)));
         if (method == Method::ReleaseExecute || !has_server) && statement.state().has_ended() {
             return None;
@@ -168,7 +177,7 @@ impl Upstreams {
         Some(SessionRecord {
             endpoint: statement.endpoint.clone(),
             incarnation: Some(incarnation.clone()),
-            ..self.service.client_session(id)?
+            ..self.services.sessions.client_session(id)?
         })
     }
 
@@ -188,7 +197,7 @@ impl Upstreams {
             }
         };
         let incarnation = record.incarnation.clone().ok_or_else(changed)?;
-        let endpoints = &self.service.options().endpoints;
+        let endpoints = &self.services.core.options().endpoints;
         let endpoint = endpoints.of_session(&record.endpoint);
         let endpoint = endpoint.ok().flatten().ok_or_else(changed)?;
         let client = Client::new(&endpoint, self.options);

@@ -11,12 +11,14 @@ use libra_proto::registry::{SessionRecord, SessionState};
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::SessionId;
 use libra_service::{
-    Caller, Credentials, NewClientSession, PoolName, Service, ServiceError, client_session_id,
+    Caller, Credentials, NewClientSession, PoolName, ServiceError, client_session_id,
     password_as_token,
 };
 use tokio::time::Instant;
 use tonic::{Request, Status};
 use uuid::Uuid;
+
+use crate::Services;
 
 /// The cookie with the connection id. A client that sends it keeps its session when it reconnects.
 const COOKIE: &str = "libra-connection";
@@ -29,7 +31,7 @@ const METHODS_FOR_STATEMENTS: [&str; 3] = ["/DoGet", "/PollFlightInfo", "/DoActi
 #[derive(Clone)]
 pub(super) struct Flight {
     pub(super) front: Front,
-    pub(super) service: Service,
+    pub(super) services: Services,
 }
 
 /// A call with an authenticated caller.
@@ -94,7 +96,7 @@ impl Call {
 
     /// The caller, with a new deadline for waiting for the registry's leader.
     pub(super) fn caller_now(&self, flight: &Flight) -> Caller {
-        let wait = flight.service.options().leader_wait;
+        let wait = flight.services.core.options().leader_wait;
         self.caller
             .clone()
             .with_leader_deadline(Instant::now() + wait)
@@ -148,7 +150,10 @@ impl Flight {
         let cookie = cookie(headers);
         Ok(Call {
             access: access.clone(),
-            pool: pool.map_or_else(|| self.service.default_pool(&caller), |it| it.to_string()),
+            pool: pool.map_or_else(
+                || self.services.pools.default_pool(&caller),
+                |it| it.to_string(),
+            ),
             caller,
             tags: statement_tags(headers),
             reuse: wants_reuse(headers)?,
@@ -167,7 +172,7 @@ impl Flight {
     /// Returns the session of the client's connection. The connection's first statement opens the session.
     pub(super) async fn session(&self, call: &Call) -> Result<SessionId, ServiceError> {
         let id = call.session_id()?;
-        let known = self.service.client_session(&id);
+        let known = self.services.sessions.client_session(&id);
         // While a session is parked or moves, its statements queue.
         let takes_statements = |it: SessionRecord| match it.state() {
             SessionState::Starting => it.is_parked() || it.keeps_state,
@@ -182,9 +187,12 @@ impl Flight {
                 ..NewClientSession::default()
             };
             let caller = call.caller_now(self);
-            self.service.open_client_session(&caller, &id, new).await?;
+            self.services
+                .sessions
+                .open_client_session(&caller, &id, new)
+                .await?;
             if !call.has_cookie {
-                tokio::spawn(close_with(self.service.clone(), call.clone(), id.clone()));
+                tokio::spawn(close_with(self.services.clone(), call.clone(), id.clone()));
             }
         }
         Ok(id)
@@ -193,9 +201,9 @@ impl Flight {
     /// Returns the value for the header `Authorization`, which the client sends with all calls after its login.
     pub(super) fn credential(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let authorization = headers.get(header::AUTHORIZATION)?;
-        let token = if self.service.requires_authentication() {
+        let token = if self.services.auth.requires_authentication() {
             name_and_password(authorization.as_bytes()).map(|(name, password)| {
-                if self.service.accepts_passwords() {
+                if self.services.auth.accepts_passwords() {
                     password_as_token(&name, &password)
                 } else {
                     password
@@ -218,15 +226,15 @@ impl Flight {
 /// Closes the session when the client's connection closes. Only used for clients without the cookie, because they
 /// cannot reach the session again. If the node shuts down first, the session stays open, so that the client gets an
 /// error when it reconnects.
-async fn close_with(service: Service, call: Call, session: SessionId) {
+async fn close_with(services: Services, call: Call, session: SessionId) {
     tokio::select! {
         () = call.peer.closed.cancelled() => {}
-        () = service.drained() => return,
+        () = services.core.drained() => return,
     }
     let caller = call
         .caller
-        .with_leader_deadline(Instant::now() + service.options().leader_wait);
-    if let Err(error) = service.close_session(&caller, &session).await {
+        .with_leader_deadline(Instant::now() + services.core.options().leader_wait);
+    if let Err(error) = services.sessions.close_session(&caller, &session).await {
         tracing::debug!(session_id = %session, %error, "the session of a client that left is not closed");
     }
 }

@@ -48,20 +48,36 @@ use call::Flight;
 use libra_config::Port;
 use libra_front::tls::Connections;
 use libra_front::{Access, Front, PortServer, counted, serve_grpc, until_sent};
-use libra_service::{Held, Limit, ServiceError};
+use libra_service::{
+    AuthService, Core, Held, Limit, PoolService, ResultService, ServiceError, SessionService,
+    StatementService,
+};
 
 /// Time for open calls to finish when the node stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// Maximum size of a request: the text of a statement with its parameters.
 const MAX_REQUEST_BYTES: usize = 32 << 20;
 
+/// The services that this port uses.
+#[derive(Clone)]
+pub struct Services {
+    pub core: Arc<Core>,
+    pub auth: Arc<AuthService>,
+    pub pools: Arc<PoolService>,
+    pub sessions: Arc<SessionService>,
+    pub statements: Arc<StatementService>,
+    pub results: Arc<ResultService>,
+}
+
 /// Starts the Flight SQL server, and returns at once. The server runs until `closing` is cancelled.
-pub fn start(connections: Connections, front: Front, closing: CancellationToken) -> PortServer {
-    let header_bytes = front.service().options().config.limits.header_bytes;
-    let flight = Flight {
-        service: front.service().clone(),
-        front,
-    };
+pub fn start(
+    connections: Connections,
+    front: Front,
+    services: Services,
+    closing: CancellationToken,
+) -> PortServer {
+    let header_bytes = services.core.options().config.limits.header_bytes;
+    let flight = Flight { services, front };
     let server =
         FlightServiceServer::new(flight.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
     let routes = Routes::new(AuthenticatedService { flight, server });

@@ -117,10 +117,10 @@ pub(super) async fn get(flight: &Flight, call: &Call) -> Result<Vec<u8>, Failure
 /// Closes the session, if any statement has opened it.
 pub(super) async fn close(flight: &Flight, call: &Call) -> Result<Vec<u8>, Failure> {
     let id = call.session_id()?;
-    let known = flight.service.client_session(&id);
+    let known = flight.services.sessions.client_session(&id);
     if known.is_some_and(|known| known.state().is_live()) {
         let caller = call.caller_now(flight);
-        flight.service.close_session(&caller, &id).await?;
+        flight.services.sessions.close_session(&caller, &id).await?;
     }
     Ok(CloseResult { status: 1 }.encode_to_vec())
 }

@@ -25,7 +25,11 @@ impl Flight {
         call: &Call,
         statement: &StatementSnapshot,
     ) -> Result<Bytes, ServiceError> {
-        let (columns, schema) = self.service.columns_once(&call.caller, statement).await?;
+        let (columns, schema) = self
+            .services
+            .results
+            .columns_once(&call.caller, statement)
+            .await?;
         if months::are_in(&columns) {
             months::readable_schema(&schema)
         } else {
@@ -39,7 +43,11 @@ impl Flight {
         call: &Call,
         statement: &StatementSnapshot,
     ) -> Result<Messages, Failure> {
-        let reading = self.service.read_once(&call.caller, statement).await?;
+        let reading = self
+            .services
+            .results
+            .read_once(&call.caller, statement)
+            .await?;
         let has_months = months::are_in(&reading.columns());
         let (flight, job) = (self.clone(), statement.job());
         let access = call.access.clone();
@@ -51,7 +59,11 @@ impl Flight {
                     Err(error) => {
                         // If the statement has failed, the statement's error explains more than the download's error.
                         let until = Instant::now() + END_TIMEOUT;
-                        let ended = flight.service.until_ended(job, None, until).await;
+                        let ended = flight
+                            .services
+                            .statements
+                            .until_ended(job, None, until)
+                            .await;
                         let failed = ended.ok().filter(|it| it.has_ended() && !it.has_result());
                         let failed = failed.map(|it| status::failed(&it.record));
                         Err(failed.unwrap_or_else(|| access.driver_status(error.into())))

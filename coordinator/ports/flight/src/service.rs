@@ -242,7 +242,7 @@ impl Flight {
         let job =
             job.ok_or_else(|| Status::invalid_argument("the FlightInfo names no statement"))?;
         let caller = call.caller_now(self);
-        let statement = self.service.cancel(&caller, job, None).await?;
+        let statement = self.services.statements.cancel(&caller, job, None).await?;
         Ok(match statement.record.state() {
             StatementState::Cancelled => CancelStatus::Cancelled,
             state if state.has_ended() => CancelStatus::NotCancellable,

@@ -15,7 +15,7 @@ use libra_front::Failure;
 use libra_proto::registry::StatementSource;
 use libra_proto::types::{ErrorClass, JobId};
 use libra_service::{
-    Caller, Client, ErrorCode, OpenResult, Service, ServiceError, StatementSnapshot, Submission,
+    Caller, Client, ErrorCode, OpenResult, ServiceError, StatementSnapshot, Submission,
     already_read, unreadable,
 };
 use libra_storage::RenderOptions;
@@ -27,6 +27,7 @@ use super::call::{Call, Flight};
 use super::messages::{Messages, schema_message};
 use super::prepared::Query;
 use super::{months, status};
+use crate::Services;
 
 /// How long one PollFlightInfo call waits for the statement.
 const POLL_WAIT: Duration = Duration::from_secs(5);
@@ -43,7 +44,7 @@ const SAME_CONNECTION: &str = "arrow-flight-reuse-connection://?";
 /// A statement whose client is waiting for the result. If the client disconnects while it is waiting, the statement is
 /// cancelled.
 struct AwaitedStatement {
-    service: Service,
+    services: Services,
     caller: Caller,
     job: JobId,
     is_done: bool,
@@ -53,7 +54,11 @@ impl AwaitedStatement {
     /// Waits until the statement has ended, but not longer than `wait`. Returns early if the node shuts down.
     async fn ended(mut self, wait: Duration) -> Result<StatementSnapshot, ServiceError> {
         let until = Instant::now() + wait;
-        let statement = self.service.until_ended(self.job, None, until).await?;
+        let statement = self
+            .services
+            .statements
+            .until_ended(self.job, None, until)
+            .await?;
         self.is_done = true;
         Ok(statement)
     }
@@ -61,7 +66,11 @@ impl AwaitedStatement {
     /// As [`Self::ended`], but also returns when the client can start to read a result that is too large to be stored.
     async fn readable(mut self, wait: Duration) -> Result<StatementSnapshot, ServiceError> {
         let until = Instant::now() + wait;
-        let statement = self.service.until_readable(self.job, until).await?;
+        let statement = self
+            .services
+            .statements
+            .until_readable(self.job, until)
+            .await?;
         self.is_done = true;
         Ok(statement)
     }
@@ -72,11 +81,11 @@ impl Drop for AwaitedStatement {
         if self.is_done {
             return;
         }
-        let (service, job) = (self.service.clone(), self.job);
-        let until = Instant::now() + service.options().leader_wait;
+        let (services, job) = (self.services.clone(), self.job);
+        let until = Instant::now() + services.core.options().leader_wait;
         let caller = self.caller.clone().with_leader_deadline(until);
         tokio::spawn(async move {
-            if let Err(error) = service.cancel(&caller, job, None).await {
+            if let Err(error) = services.statements.cancel(&caller, job, None).await {
                 tracing::warn!(job_id = %job, %error, "the statement of a client that left was not cancelled");
             }
         });
@@ -103,14 +112,14 @@ impl Flight {
             client: Some(Client::InOpenSession),
             trace_context: call.trace.clone(),
         };
-        let (service, caller) = (self.service.clone(), call.caller_now(self));
+        let (services, caller) = (self.services.clone(), call.caller_now(self));
         // Submits the statement in a task of its own: if the client disconnects now, the task's result is dropped,
         // which cancels the statement.
         let task = tokio::spawn(async move {
-            let submitted = service.submit(&caller, submission).await?;
+            let submitted = services.statements.submit(&caller, submission).await?;
             Ok(AwaitedStatement {
                 job: submitted.statement.job(),
-                service,
+                services,
                 caller,
                 is_done: false,
             })
@@ -166,7 +175,11 @@ impl Flight {
             statement = self.submit(call, query).await?.ended(NO_TIMEOUT).await?;
         }
         let statement = succeeded(statement)?;
-        Ok(self.service.open_result(&call.caller, &statement).await?)
+        Ok(self
+            .services
+            .results
+            .open_result(&call.caller, &statement)
+            .await?)
     }
 
     /// Runs a query, and returns its rows in the JSON format of REST.
@@ -212,11 +225,15 @@ impl Flight {
         wait: Duration,
     ) -> Result<StatementSnapshot, ServiceError> {
         let (until, caller) = (Instant::now() + wait, call.caller_now(self));
-        let statement = self.service.statement(&caller, job, None).await?;
+        let statement = self
+            .services
+            .statements
+            .statement(&caller, job, None)
+            .await?;
         if statement.is_readable() {
             return Ok(statement);
         }
-        self.service.until_readable(job, until).await
+        self.services.statements.until_readable(job, until).await
     }
 
     /// Waits until the caller can read the result of a statement. If the caller disconnects first, the statement is
@@ -227,13 +244,17 @@ impl Flight {
         job: JobId,
     ) -> Result<StatementSnapshot, ServiceError> {
         let (caller, session) = (call.caller_now(self), call.session_id()?);
-        let own = self.service.statement(&caller, job, Some(&session)).await;
+        let own = self
+            .services
+            .statements
+            .statement(&caller, job, Some(&session))
+            .await;
         let is_own_and_runs = own.is_ok_and(|own| !own.is_readable());
         if !is_own_and_runs {
             return self.until_readable(call, job, NO_TIMEOUT).await;
         }
         let submitted = AwaitedStatement {
-            service: self.service.clone(),
+            services: self.services.clone(),
             caller,
             job,
             is_done: false,
@@ -254,7 +275,8 @@ impl Flight {
         // If the statement has ended without a result, any node can answer the client, so no addresses are needed.
         let has_no_result = statement.has_ended() && manifest.is_none();
         let called = call.authority.as_deref();
-        let addresses = (!has_no_result).then(|| self.service.flight_addresses(manifest, called));
+        let addresses =
+            (!has_no_result).then(|| self.services.results.flight_addresses(manifest, called));
         let mut addresses = addresses.unwrap_or_default();
         if !addresses.is_empty() {
             // JDBC uses the first location. ADBC uses the open connection only if all other locations fail.
@@ -282,7 +304,11 @@ impl Flight {
             }
             return Ok(info);
         }
-        let opened = self.service.open_result(&call.caller, statement).await?;
+        let opened = self
+            .services
+            .results
+            .open_result(&call.caller, statement)
+            .await?;
         info.schema = schema_of(&opened).await?;
         if let Some(reader) = &opened.reader {
             if reader.is_truncated() {
@@ -307,7 +333,7 @@ impl Flight {
         let caller = call.caller_now(self);
         // The state of an ended statement is final, so this node's data is enough, even if it is stale.
         let here = caller.clone().with_stale_reads(true);
-        let statement = match self.service.statement(&here, job, None).await {
+        let statement = match self.services.statements.statement(&here, job, None).await {
             Ok(known) if known.has_ended() => known,
             _ => self.await_result(call, job).await?,
         };
@@ -321,7 +347,11 @@ impl Flight {
             return Err(ServiceError::new(ErrorCode::Draining, message).into());
         }
         let statement = succeeded(statement)?;
-        let opened = self.service.open_result(&caller, &statement).await?;
+        let opened = self
+            .services
+            .results
+            .open_result(&caller, &statement)
+            .await?;
         let Some(reader) = opened.reader else {
             let schema = schema_message(&Schema::empty())?;
             let head = schema.slice(8..);

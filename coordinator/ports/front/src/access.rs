@@ -68,7 +68,7 @@ impl Access {
         };
         let mut inner = Arc::unwrap_or_clone(self.inner);
         let caller = match named {
-            Ok(user) => inner.front.service.act_for(caller, user).await,
+            Ok(user) => inner.front.auth.act_for(caller, user).await,
             Err(error) => Err(error),
         };
         if let Ok(caller) = &caller {
@@ -83,11 +83,11 @@ impl Access {
     /// The same request. It has no caller any more if it would run as a proxy or an administrator, although `foreign` has
     /// another user. Call this after [`Self::acting_for`].
     pub fn refusing(self, foreign: &ForeignUsers) -> Self {
-        let service = &self.inner.front.service;
+        let auth = &self.inner.front.auth;
         let gateway = self
             .caller_for_statement()
             .ok()
-            .filter(|it| service.is_gateway_account(it));
+            .filter(|it| auth.is_gateway_account(it));
         let Some(Err(error)) = gateway.map(|it| foreign.check(&it)) else {
             return self;
         };
@@ -133,7 +133,7 @@ impl Access {
     /// When the credential is missing, invalid, or expired too long ago.
     pub fn caller_for_statement(&self) -> Result<Caller, ServiceError> {
         let sender = self.inner.sender.clone()?;
-        let caller = self.inner.front.service.caller(Instant::now());
+        let caller = self.inner.front.core.caller(Instant::now());
         Ok(caller
             .with_identity(sender)
             .with_unchecked_name(self.inner.named.clone()?)
@@ -142,7 +142,7 @@ impl Access {
 
     /// The sender of the request, as a holder of this node's limits.
     pub fn holder(&self) -> Holder {
-        self.inner.front.service.holder(self.identity())
+        self.inner.front.core.holder(self.identity())
     }
 
     /// Whether the credential has expired.
@@ -152,27 +152,27 @@ impl Access {
 
     /// The error for the client if the credential was revoked, or its user disabled, after the request arrived.
     pub fn revocation(&self) -> Option<ServiceError> {
-        self.inner.front.service.revocation(self.identity()?)
+        self.inner.front.auth.revocation(self.identity()?)
     }
 
     /// Whether the statement was submitted with the credential of this request.
     pub fn has_submitted(&self, job: JobId) -> bool {
-        let service = &self.inner.front.service;
-        service.has_submitted(self.identity(), job)
+        let auth = &self.inner.front.auth;
+        auth.has_submitted(self.identity(), job)
     }
 
     /// Whether the batch was submitted with the credential of this request.
     pub fn has_submitted_batch(&self, id: BatchId) -> bool {
-        let service = &self.inner.front.service;
-        service.has_submitted_batch(self.identity(), id)
+        let auth = &self.inner.front.auth;
+        auth.has_submitted_batch(self.identity(), id)
     }
 
     /// Waits until the credential is revoked or expires, and returns the error for the client. `has_submitted` says
     /// whether the response is about a statement that was submitted with this credential. If so, the credential stays
     /// valid until the end of the grace period.
     pub async fn until_invalid(&self, has_submitted: bool) -> ServiceError {
-        let service = &self.inner.front.service;
-        service.until_invalid(self.identity(), has_submitted).await
+        let auth = &self.inner.front.auth;
+        auth.until_invalid(self.identity(), has_submitted).await
     }
 
     /// Runs `work` while the credential is valid. See [`Self::until_invalid`] for `has_submitted`.
@@ -230,8 +230,8 @@ impl Access {
         if let Some(limit) = error.limit {
             front.count_limit_met(limit);
         }
-        let service = &front.service;
-        service.audit_refusal(self.identity(), *address, operation, error);
+        let core = &front.core;
+        core.audit_refusal(self.identity(), *address, operation, error);
     }
 
     /// Returns the gRPC status for a failed call to the admin port, and records the error as [`Self::record_error`] does.

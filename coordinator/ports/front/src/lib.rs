@@ -29,6 +29,7 @@ mod status;
 pub mod tls;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use prometheus::{IntCounterVec, Opts, Registry};
 
@@ -44,31 +45,29 @@ pub use libra_service::name_and_password;
 pub use port_server::PortServer;
 pub use status::Failure;
 
-use libra_service::{Credentials, Limit, Purpose, Service, ServiceError};
+use libra_service::{AuthService, Core, Credentials, Limit, Purpose, ServiceError};
 use tls::Peer;
 
 /// Authenticates the requests to all ports of this node. A handle, cheap to clone.
 #[derive(Clone)]
 pub struct Front {
-    service: Service,
+    core: Arc<Core>,
+    auth: Arc<AuthService>,
     // Counts how often each limit was reached. `None` if this metric could not be registered.
     limits_met: Option<IntCounterVec>,
 }
 
 impl Front {
     /// Also registers the metric `libra_limits_met_total`.
-    pub fn new(service: Service, metrics: &Registry) -> Self {
+    pub fn new(core: Arc<Core>, auth: Arc<AuthService>, metrics: &Registry) -> Self {
         let limits_met = limits_met(metrics).inspect_err(|error| {
             tracing::error!(%error, "the metric of limits could not be registered");
         });
         Self {
-            service,
+            core,
+            auth,
             limits_met: limits_met.ok(),
         }
-    }
-
-    pub fn service(&self) -> &Service {
-        &self.service
     }
 
     /// Authenticates a request, and counts its connection for the sender. The audit log shows `operation`, for example
@@ -91,12 +90,9 @@ impl Front {
         peer: &Peer,
         credentials: Credentials<'_>,
     ) -> Access {
-        let sender = self
-            .service
-            .identify(credentials, peer.address, purpose)
-            .await;
+        let sender = self.auth.identify(credentials, peer.address, purpose).await;
         let sender = sender.and_then(|identity| {
-            let holder = || self.service.holder(identity.as_ref());
+            let holder = || self.core.holder(identity.as_ref());
             peer.count_connection(|| holder().hold(Limit::Connections, 1))?;
             Ok(identity)
         });
@@ -119,10 +115,10 @@ impl Front {
     /// # Errors
     /// 403 with the header, its value, and the allowed values.
     pub fn check_page<B>(&self, request: &http::Request<B>) -> Result<(), ServiceError> {
-        if self.service.requires_authentication() {
+        if self.auth.requires_authentication() {
             return Ok(());
         }
-        pages::check(request, &self.service.options().config)
+        pages::check(request, &self.core.options().config)
     }
 
     fn count_limit_met(&self, limit: Limit) {

@@ -7,13 +7,13 @@ use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
-use libra_front::Front;
 use libra_front::gateway_keys::meaning;
 use libra_proto::types::BatchId;
 use libra_service::{BatchFilter, BatchSubmission, ErrorCode, ServiceError};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::Services;
 use crate::body::Body;
 use crate::call::Call;
 use crate::logs::{Logs, Page};
@@ -29,15 +29,14 @@ const SHOWN_LINES: i64 = 10;
 const STOP_WAIT: Duration = Duration::from_secs(20);
 
 pub(crate) async fn create(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Body(body): Body<NewBatch>,
 ) -> Result<Response, Refusal> {
-    let service = front.service();
     body.other.check(&[])?;
     let resources = body.resources;
     let call = call
-        .for_proxy_user(service, resources.proxy_user.as_deref())
+        .for_proxy_user(&services, resources.proxy_user.as_deref())
         .await?;
     let Some(file) = body.file.filter(|file| !file.is_empty()) else {
         let message = "Rejected, Reason: requirement failed: File is required.";
@@ -49,7 +48,7 @@ pub(crate) async fn create(
         class_name: body.class_name,
         args: args.iter().map(ToString::to_string).collect(),
         conf: resources.conf(call.caller.user().as_str(), meaning)?,
-        pool: Some(call.pool(service, resources.queue.as_deref())),
+        pool: Some(call.pool(&services, resources.queue.as_deref())),
         py_files: resources.py_files.unwrap_or_default(),
         jars: resources.jars.unwrap_or_default(),
         files: resources.files.unwrap_or_default(),
@@ -62,7 +61,11 @@ pub(crate) async fn create(
         request,
         ..BatchSubmission::default()
     };
-    let batch = service.submit_batch(&call.caller, submission).await?.batch;
+    let batch = services
+        .batches
+        .submit_batch(&call.caller, submission)
+        .await?
+        .batch;
     let location = [(header::LOCATION, format!("/batches/{}", batch.number()))];
     let view = Json(view(&batch, Vec::new()));
     Ok((StatusCode::CREATED, location, view).into_response())
@@ -70,12 +73,12 @@ pub(crate) async fn create(
 
 /// Lists the batches without their logs.
 pub(crate) async fn list(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Query(window): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
-    let service = front.service();
-    let recent = service
+    let recent = services
+        .batches
         .recent_batches(&call.caller, LISTED_AFTER_END)
         .await?;
     let total = recent.len();
@@ -88,14 +91,14 @@ pub(crate) async fn list(
 }
 
 pub(crate) async fn show(
-    State(front): State<Front>,
+    State(services): State<Services>,
     State(logs): State<Logs>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&front, &call, &named).await?;
+    let batch = find(&services, &call, &named).await?;
     let page = logs.page(
-        front.service(),
+        &services,
         &call.caller,
         BatchId(batch.number()),
         None,
@@ -108,27 +111,27 @@ pub(crate) async fn show(
 }
 
 pub(crate) async fn state(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&front, &call, &named).await?;
+    let batch = find(&services, &call, &named).await?;
     Ok(Json(
         json!({"id": batch.number(), "state": label(batch.state)}),
     ))
 }
 
 pub(crate) async fn log(
-    State(front): State<Front>,
+    State(services): State<Services>,
     State(logs): State<Logs>,
     call: Call,
     Path(named): Path<IdOrName>,
     Query(wanted): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&front, &call, &named).await?;
+    let batch = find(&services, &call, &named).await?;
     let (from, size) = (wanted.start(), wanted.size());
     let page = logs.page(
-        front.service(),
+        &services,
         &call.caller,
         BatchId(batch.number()),
         from,
@@ -154,27 +157,27 @@ pub(crate) async fn log(
 /// Cancels a batch. Livy forgets a deleted batch, but Libra keeps the batch visible as `killed`. Otherwise Airflow
 /// could not submit the batch again.
 pub(crate) async fn delete(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let id = BatchId(find(&front, &call, &named).await?.number());
-    front.service().cancel_batch(&call.caller, id).await?;
+    let id = BatchId(find(&services, &call, &named).await?.number());
+    services.batches.cancel_batch(&call.caller, id).await?;
     // Waits for the program's end, so that the next run of the batch does not overlap with this run.
     let until = Instant::now() + STOP_WAIT;
-    let _ended = front.service().batch(&call.caller, id, until).await;
+    let _ended = services.batches.batch(&call.caller, id, until).await;
     Ok(Json(json!({"msg": "deleted"})))
 }
 
-async fn find(front: &Front, call: &Call, named: &IdOrName) -> Result<Batch, ServiceError> {
-    let (service, caller) = (front.service(), &call.caller);
+async fn find(services: &Services, call: &Call, named: &IdOrName) -> Result<Batch, ServiceError> {
+    let caller = &call.caller;
     let unknown = || ServiceError::new(ErrorCode::BatchNotFound, named.not_found());
     let id = match named {
         IdOrName::Id(number) => Some(*number),
-        IdOrName::Name(name) => newest_with_name(front, call, name).await?,
+        IdOrName::Name(name) => newest_with_name(services, call, name).await?,
     };
     let id = BatchId(id.ok_or_else(unknown)?);
-    let found = service.batch(caller, id, Instant::now()).await;
+    let found = services.batches.batch(caller, id, Instant::now()).await;
     found.map_err(|error| match error.code {
         ErrorCode::BatchNotFound => ServiceError {
             is_hidden: error.is_hidden,
@@ -187,7 +190,7 @@ async fn find(front: &Front, call: &Call, named: &IdOrName) -> Result<Batch, Ser
 /// The number of the caller's newest batch with this name. Without one, the batches of others count if the caller
 /// sees them.
 async fn newest_with_name(
-    front: &Front,
+    services: &Services,
     call: &Call,
     name: &str,
 ) -> Result<Option<u64>, ServiceError> {
@@ -197,7 +200,7 @@ async fn newest_with_name(
             name: Some(name.to_owned()),
             ..BatchFilter::default()
         };
-        let found = front.service().batches(&call.caller, &filter, None, 1);
+        let found = services.batches.batches(&call.caller, &filter, None, 1);
         if let Some(batch) = found.await?.batches.first() {
             return Ok(Some(batch.number()));
         }

@@ -3,10 +3,10 @@
 use axum::extract::{FromRef, FromRequest, Request};
 use bytes::BytesMut;
 use futures::StreamExt as _;
-use libra_front::Front;
 use libra_service::{Caller, ErrorCode, Limit, ServiceError};
 use serde::de::DeserializeOwned;
 
+use crate::Services;
 use crate::call::Call;
 use crate::refusal::Refusal;
 
@@ -15,16 +15,15 @@ pub(crate) struct Body<T>(pub(crate) T);
 
 impl<T: DeserializeOwned, S: Sync> FromRequest<S> for Body<T>
 where
-    Front: FromRef<S>,
+    Services: FromRef<S>,
 {
     type Rejection = Refusal;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Refusal> {
-        let front = Front::from_ref(state);
-        let service = front.service();
-        let limit = service.config().limits.body_bytes;
+        let services = Services::from_ref(state);
+        let limit = services.core.config().limits.body_bytes;
         let caller = request.extensions().get::<Call>().map(|call| &call.caller);
-        let holder = service.holder(caller.and_then(Caller::identity));
+        let holder = services.core.holder(caller.and_then(Caller::identity));
         let memory = holder.hold(Limit::RequestBytes, 0)?;
         let mut parts = request.into_body().into_data_stream();
         let mut bytes = BytesMut::new();

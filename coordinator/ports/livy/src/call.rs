@@ -16,10 +16,11 @@ use libra_front::{
 };
 use libra_proto::types::{BatchId, JobId};
 use libra_service::{
-    Caller, Created, Credentials, ErrorCode, Limit, PoolName, Service, ServiceError, bearer_token,
+    Caller, Created, Credentials, ErrorCode, Limit, PoolName, ServiceError, bearer_token,
 };
 use tokio::time::{Instant, sleep};
 
+use crate::Services;
 use crate::numbers::prefix_of;
 use crate::refusal::Refusal;
 
@@ -72,13 +73,13 @@ impl Call {
     /// When the caller may not act for that user, or the request names another user too.
     pub(crate) async fn for_proxy_user(
         self,
-        service: &Service,
+        services: &Services,
         name: Option<&str>,
     ) -> Result<Self, ServiceError> {
         let user = name
             .map(|it| proxied_user(&self.caller, "proxyUser", it))
             .transpose()?;
-        let caller = service.act_for(self.caller, user.flatten()).await?;
+        let caller = services.auth.act_for(self.caller, user.flatten()).await?;
         self.foreign_users.check(&caller)?;
         Ok(Self { caller, ..self })
     }
@@ -89,36 +90,41 @@ impl Call {
     /// When the caller may not act for the owner, or the request names another user too.
     pub(crate) async fn for_owner(
         self,
-        service: &Service,
+        services: &Services,
         owner: &str,
     ) -> Result<Self, ServiceError> {
-        self.for_proxy_user(service, Some(owner)).await
+        self.for_proxy_user(services, Some(owner)).await
     }
 
     /// The pool for a new session or batch: the pool in the header, or the pool that `queue` names. Other clusters have
     /// different queue names, so an unknown queue means the user's default pool.
-    pub(crate) fn pool(&self, service: &Service, queue: Option<&str>) -> String {
-        let is_pool = |name: &&str| service.has_pool(name);
+    pub(crate) fn pool(&self, services: &Services, queue: Option<&str>) -> String {
+        let is_pool = |name: &&str| services.pools.has_pool(name);
         let named = self.pool.as_ref().map(ToString::to_string);
         named
             .or_else(|| queue.filter(is_pool).map(str::to_owned))
-            .unwrap_or_else(|| service.default_pool(&self.caller))
+            .unwrap_or_else(|| services.pools.default_pool(&self.caller))
     }
 }
 
 /// Authenticates a request, and lets it pass to its route. The last middleware before the routes.
-pub(crate) async fn around(State(front): State<Front>, request: Request, next: Next) -> Response {
+pub(crate) async fn around(
+    State(front): State<Front>,
+    State(services): State<Services>,
+    request: Request,
+    next: Next,
+) -> Response {
     let operation = format!("{} {}", request.method(), request.uri().path());
     let (parts, body) = request.into_parts();
     let request = Request::from_parts(parts.clone(), body);
-    let access = match check_head(&front, &request) {
+    let access = match check_head(&front, &services, &request) {
         Ok(()) => authenticate(&front, operation, &parts).await,
         Err(error) => {
             let peer = parts.extensions.get::<Peer>();
             front.no_access(operation, peer.and_then(|peer| peer.address), error)
         }
     };
-    let response = handle(front.service(), &access, request, next).await;
+    let response = handle(&services, &access, request, next).await;
     let response = response.unwrap_or_else(|error| Refusal::from(error).into_response());
     let has_reason = response.extensions().get::<Refusal>().is_some();
     let response = if response.status().is_client_error() && !has_reason {
@@ -138,8 +144,8 @@ pub(crate) async fn around(State(front): State<Front>, request: Request, next: N
 }
 
 /// Refuses long headers, and requests that the page of another web site may have sent.
-fn check_head(front: &Front, request: &Request) -> Result<(), ServiceError> {
-    let max = front.service().options().config.limits.header_bytes;
+fn check_head(front: &Front, services: &Services, request: &Request) -> Result<(), ServiceError> {
+    let max = services.core.options().config.limits.header_bytes;
     let headers = request.headers().iter();
     let bytes: usize = headers.map(|(n, v)| n.as_str().len() + v.len() + 4).sum();
     if bytes > max {
@@ -185,7 +191,7 @@ async fn authenticate(front: &Front, operation: String, request: &Parts) -> Acce
 }
 
 async fn handle(
-    service: &Service,
+    services: &Services,
     access: &Access,
     request: Request,
     next: Next,
@@ -199,10 +205,13 @@ async fn handle(
     let batch = number_in_path(&request, "{batch}").map(|it| Created::Batch(BatchId(it)));
     let session = number_in_path(&request, "{session}").and_then(prefix_of);
     let caller = match batch.or(session.map(Created::LivySession)) {
-        Some(created) => service.act_for_owner(caller, created).await?,
+        Some(created) => services.auth.act_for_owner(caller, created).await?,
         None => caller,
     };
-    let _held = service.holder(caller.identity()).hold(Limit::Requests, 1)?;
+    let _held = services
+        .core
+        .holder(caller.identity())
+        .hold(Limit::Requests, 1)?;
     let mut request = request;
     let call = Call::new(request.headers(), request.uri(), caller)?;
     // The user of a POST is known only when its body or its session is.

@@ -24,6 +24,7 @@ mod schema;
 mod sessions;
 mod statements;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::FromRef;
@@ -32,7 +33,10 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use libra_front::tls::Connections;
 use libra_front::{Front, HttpServerOptions, PortServer, serve_http};
-use libra_service::{ErrorCode, ServiceError};
+use libra_service::{
+    AuthService, BatchService, Core, ErrorCode, PoolService, ResultService, ServiceError,
+    SessionService, StatementService,
+};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -47,15 +51,37 @@ const END_MARGIN: Duration = Duration::from_secs(1);
 /// refuse SQL sessions.
 const LIVY_VERSION: &str = "0.9.0-incubating";
 
+/// The services that this port uses.
+#[derive(Clone)]
+pub struct Services {
+    pub core: Arc<Core>,
+    pub auth: Arc<AuthService>,
+    pub pools: Arc<PoolService>,
+    pub sessions: Arc<SessionService>,
+    pub statements: Arc<StatementService>,
+    pub results: Arc<ResultService>,
+    pub batches: Arc<BatchService>,
+}
+
 /// Serves clients until `closing` is cancelled.
-pub fn start(connections: Connections, front: Front, closing: CancellationToken) -> PortServer {
-    let limits = &front.service().options().config.limits;
+pub fn start(
+    connections: Connections,
+    front: Front,
+    services: Services,
+    closing: CancellationToken,
+) -> PortServer {
+    let limits = &services.core.options().config.limits;
     let options = HttpServerOptions {
         header_bytes: limits.header_bytes,
         stalled_reader: limits.stalled_reader,
         shutdown_grace: SHUTDOWN_GRACE,
     };
-    let served = serve_http(connections, router(front), options, closing.clone());
+    let served = serve_http(
+        connections,
+        router(front, services),
+        options,
+        closing.clone(),
+    );
     PortServer::start(closing, SHUTDOWN_GRACE + END_MARGIN, served)
 }
 
@@ -63,12 +89,14 @@ pub fn start(connections: Connections, front: Front, closing: CancellationToken)
 #[derive(Clone, FromRef)]
 struct Livy {
     front: Front,
+    services: Services,
     logs: Logs,
 }
 
-fn router(front: Front) -> Router {
+fn router(front: Front, services: Services) -> Router {
     let livy = Livy {
-        front: front.clone(),
+        front,
+        services,
         logs: Logs::default(),
     };
     Router::new()
@@ -101,7 +129,7 @@ fn router(front: Front) -> Router {
         )
         .method_not_allowed_fallback(unknown)
         .fallback(unknown)
-        .layer(from_fn_with_state(front, call::around))
+        .layer(from_fn_with_state(livy.clone(), call::around))
         .with_state(livy)
 }
 

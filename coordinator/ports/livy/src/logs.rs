@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use libra_proto::types::BatchId;
-use libra_service::{Caller, Service, ServiceError};
+use libra_service::{Caller, ServiceError};
 use parking_lot::Mutex;
 
+use crate::Services;
 use crate::lines::{LineIndex, range};
 
 /// Maximum number of batches whose lines are remembered.
@@ -33,14 +34,14 @@ impl Logs {
     /// the maximum page size. `last` is shown as the last line of the log.
     pub(crate) async fn page(
         &self,
-        service: &Service,
+        services: &Services,
         caller: &Caller,
         batch: BatchId,
         from: Option<u64>,
         size: i64,
         last: Option<String>,
     ) -> Result<Page, ServiceError> {
-        let index = self.index(service, caller, batch).await?;
+        let index = self.index(services, caller, batch).await?;
         let total = index.lines() + u64::from(last.is_some());
         let (from, end) = range(total, from, size);
         let has_last = from < end && end > index.lines();
@@ -48,7 +49,10 @@ impl Logs {
         let mut lines = Vec::new();
         if from < end {
             let (mut line, offset) = index.near(from);
-            let mut log = service.batch_log(caller, batch, offset, false).await?;
+            let mut log = services
+                .batches
+                .batch_log(caller, batch, offset, false)
+                .await?;
             let mut rest = Vec::new();
             while line < end {
                 let part = log.next().await.transpose()?;
@@ -79,13 +83,14 @@ impl Logs {
     /// The index of the whole log, as far as it is written.
     async fn index(
         &self,
-        service: &Service,
+        services: &Services,
         caller: &Caller,
         batch: BatchId,
     ) -> Result<LineIndex, ServiceError> {
         let known = self.0.lock().get(&batch).cloned();
         let mut index = known.unwrap_or_default();
-        let mut log = service
+        let mut log = services
+            .batches
             .batch_log(caller, batch, index.bytes(), false)
             .await?;
         while let Some(part) = log.next().await {

@@ -4,18 +4,17 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
-use libra_front::Front;
 use libra_front::gateway_keys::meaning_at_open;
 use libra_proto::admin::SessionState;
 use libra_proto::registry::{LivySession, SessionRecord};
 use libra_proto::secrets;
 use libra_service::{
-    ErrorCode, NewClientSession, Service, ServiceError, SessionFilter, SessionSnapshot,
-    client_session_id, without_ignored,
+    ErrorCode, NewClientSession, ServiceError, SessionFilter, SessionSnapshot, client_session_id,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use crate::Services;
 use crate::body::Body;
 use crate::call::Call;
 use crate::lines::range;
@@ -40,9 +39,11 @@ fn is_own(call: &Call, record: &SessionRecord) -> bool {
 }
 
 /// The Livy sessions that the caller may see, the oldest first. Closed sessions do not exist any more for Livy's clients.
-async fn visible(service: &Service, call: &Call) -> Result<Vec<SessionSnapshot>, ServiceError> {
+async fn visible(services: &Services, call: &Call) -> Result<Vec<SessionSnapshot>, ServiceError> {
     let all = SessionFilter::default();
-    let page = service.sessions(&call.caller, &all, None, usize::MAX);
+    let page = services
+        .sessions
+        .sessions(&call.caller, &all, None, usize::MAX);
     let mut sessions = page.await?.sessions;
     sessions.retain(|it| {
         number_of(&it.record.session_id).is_some() && it.state != SessionState::Closed
@@ -54,14 +55,14 @@ async fn visible(service: &Service, call: &Call) -> Result<Vec<SessionSnapshot>,
 /// Finds a session. A name means the caller's newest session with this name. Without one, the sessions of others count if
 /// the caller sees them.
 pub(crate) async fn find(
-    service: &Service,
+    services: &Services,
     call: &Call,
     named: &IdOrName,
 ) -> Result<SessionSnapshot, ServiceError> {
     match named {
-        IdOrName::Id(number) => with_number(service, call, *number).await,
+        IdOrName::Id(number) => with_number(services, call, *number).await,
         IdOrName::Name(name) => {
-            let sessions = visible(service, call).await?.into_iter();
+            let sessions = visible(services, call).await?.into_iter();
             let found =
                 sessions.filter(|it| livy_of(&it.record).is_some_and(|it| it.name == *name));
             // Of equal ones, this takes the last.
@@ -77,7 +78,7 @@ pub(crate) fn number(session: &SessionSnapshot) -> u64 {
 }
 
 async fn with_number(
-    service: &Service,
+    services: &Services,
     call: &Call,
     number: u64,
 ) -> Result<SessionSnapshot, ServiceError> {
@@ -85,7 +86,9 @@ async fn with_number(
     // The id is the UUID followed by the user's name. So the session's id is the first id that sorts after the UUID.
     let before = prefix_of(number).ok_or_else(unknown)?;
     let all = SessionFilter::default();
-    let page = service.sessions(&call.caller, &all, Some(&before), 1);
+    let page = services
+        .sessions
+        .sessions(&call.caller, &all, Some(&before), 1);
     let found = page.await?.sessions.into_iter().next();
     let is_it = |id: &str| number_of(id) == Some(number);
     let found = found.filter(|it| is_it(&it.record.session_id));
@@ -93,18 +96,17 @@ async fn with_number(
     found.ok_or_else(|| {
         ServiceError {
             // If the session belongs to another user, the audit log shows that somebody has tried to use it.
-            is_hidden: service.next_session_matches(&before, is_it),
+            is_hidden: services.sessions.next_session_matches(&before, is_it),
             ..unknown()
         }
     })
 }
 
 pub(crate) async fn create(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Body(body): Body<NewSession>,
 ) -> Result<Response, Refusal> {
-    let service = front.service();
     check(&body)?;
     let creator = call
         .caller
@@ -112,7 +114,7 @@ pub(crate) async fn create(
         .unwrap_or(call.caller.user())
         .to_string();
     let call = call
-        .for_proxy_user(service, body.resources.proxy_user.as_deref())
+        .for_proxy_user(&services, body.resources.proxy_user.as_deref())
         .await?;
     let conf = body
         .resources
@@ -120,9 +122,9 @@ pub(crate) async fn create(
     let number = new_number();
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
-    let pool = call.pool(service, body.resources.queue.as_deref());
-    service.check_pool(&call.caller, &pool)?;
-    let (conf, notes) = without_ignored(service, &call.caller, &pool, conf);
+    let pool = call.pool(&services, body.resources.queue.as_deref());
+    services.pools.check_pool(&call.caller, &pool)?;
+    let (conf, notes) = services.sessions.without_ignored(&call.caller, &pool, conf);
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
         pool,
@@ -134,14 +136,18 @@ pub(crate) async fn create(
         }),
         ..NewClientSession::default()
     };
-    match service.open_client_session(&call.caller, &id, new).await {
+    match services
+        .sessions
+        .open_client_session(&call.caller, &id, new)
+        .await
+    {
         Ok(_) => {}
         // The client asks for the state until the session is `idle` or `dead`.
         Err(error)
             if [ErrorCode::SessionStarting, ErrorCode::SessionFailed].contains(&error.code) => {}
         Err(error) => return Err(error.into()),
     }
-    let session = with_number(service, &call, number).await?;
+    let session = with_number(&services, &call, number).await?;
     let view = view(&session);
     let location = [(header::LOCATION, format!("/sessions/{number}"))];
     Ok((StatusCode::CREATED, location, Json(view)).into_response())
@@ -192,11 +198,11 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
 
 /// Lists only the caller's own sessions, also for an administrator: sparkmagic's `%%cleanup` deletes all that it gets.
 pub(crate) async fn list(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Query(window): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
-    let mut sessions = visible(front.service(), &call).await?;
+    let mut sessions = visible(&services, &call).await?;
     sessions.retain(|it| is_own(&call, &it.record));
     let (from, total) = (window.start().unwrap_or(0), sessions.len());
     let wanted = window.of(sessions, Window::DEFAULT_SIZE);
@@ -207,12 +213,12 @@ pub(crate) async fn list(
 }
 
 pub(crate) async fn log(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
     Query(window): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(front.service(), &call, &named).await?;
+    let session = find(&services, &call, &named).await?;
     let lines = log_of(&session.record);
     let total = lines.len() as u64;
     let (from, end) = range(total, window.start(), window.size());
@@ -223,49 +229,49 @@ pub(crate) async fn log(
 }
 
 pub(crate) async fn show(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(front.service(), &call, &named).await?;
+    let session = find(&services, &call, &named).await?;
     if let Ok(id) = session.record.session_id.parse()
         && is_own(&call, &session.record)
     {
-        front.service().touch_client_session(&id).await;
+        services.sessions.touch_client_session(&id).await;
     }
     Ok(Json(view(&session)))
 }
 
 pub(crate) async fn state(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(front.service(), &call, &named).await?;
+    let session = find(&services, &call, &named).await?;
     Ok(Json(
         json!({"id": number(&session), "state": label(session.state)}),
     ))
 }
 
 pub(crate) async fn close(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(front.service(), &call, &named).await?;
+    let session = find(&services, &call, &named).await?;
     let id = session.record.session_id.parse();
     let id = id.map_err(|_| unknown(&named))?;
     // An administrator can also close the session of a user for whom nobody may act any more.
     let call = match call
         .clone()
-        .for_owner(front.service(), &session.record.user)
+        .for_owner(&services, &session.record.user)
         .await
     {
         Err(_) if call.caller.may_administer().is_ok() => call,
         for_owner => for_owner?,
     };
-    front
-        .service()
+    services
+        .sessions
         .close_client_session(&call.caller, &id)
         .await?;
     Ok(Json(json!({"msg": "deleted"})))

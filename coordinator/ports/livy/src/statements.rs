@@ -7,12 +7,11 @@ use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Statement, SubmitRequest};
-use libra_front::Front;
 use libra_front::gateway_keys::{Meaning, check_same_user, meaning, setting_of};
 use libra_proto::registry::{StatementSource, StatementState};
 use libra_proto::types::{JobId, SessionId};
 use libra_service::{
-    Client, ErrorCode, Service, ServiceError, StatementFilter, StatementSnapshot, Submission,
+    Client, ErrorCode, ServiceError, StatementFilter, StatementSnapshot, Submission,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -23,7 +22,7 @@ use crate::call::Call;
 use crate::refusal::Refusal;
 use crate::request::{IdOrName, NewStatement, Window};
 use crate::rows::Table;
-use crate::{rows, sessions};
+use crate::{Services, rows, sessions};
 
 /// How long an answer waits for the end of its statement. dbt asks three times a second, so short statements would take
 /// longer without this wait.
@@ -35,20 +34,19 @@ const RETRY_EVERY: Duration = Duration::from_millis(200);
 const LISTED: usize = 100;
 
 pub(crate) async fn run(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
     Body(body): Body<NewStatement>,
 ) -> Result<Response, Refusal> {
-    let service = front.service();
     body.other.check(&[])?;
     if let Some(kind) = body.kind.filter(|kind| kind != "sql") {
         let message = format!("sessions run SQL only, but the statement has the kind `{kind}`");
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
     }
-    let session = sessions::find(service, &call, &named).await?;
+    let session = sessions::find(&services, &call, &named).await?;
     let record = &session.record;
-    let call = call.for_owner(service, &record.user).await?;
+    let call = call.for_owner(&services, &record.user).await?;
     if let Some((key, value)) = setting_of(&body.code)
         && meaning(key, value)? == Meaning::User
     {
@@ -56,12 +54,12 @@ pub(crate) async fn run(
     }
     let of_session = record.client.as_ref().map(|client| client.pool.as_str());
     // After a change of team, the session goes on in the new default pool.
-    let of_session = of_session.filter(|pool| service.may_use_pool(&call.caller, pool));
+    let of_session = of_session.filter(|pool| services.pools.may_use_pool(&call.caller, pool));
     let submission = Submission {
         session: session_id(&record.session_id)?,
         request: SubmitRequest {
             code: body.code,
-            pool: Some(call.pool(service, of_session)),
+            pool: Some(call.pool(&services, of_session)),
             tags: call.tags.clone(),
             reuse: call.reuse,
             ..SubmitRequest::default()
@@ -72,7 +70,11 @@ pub(crate) async fn run(
         client: Some(Client::InOrder),
         trace_context: None,
     };
-    let statement = service.submit(&call.caller, submission).await?.statement;
+    let statement = services
+        .statements
+        .submit(&call.caller, submission)
+        .await?
+        .statement;
     let job = statement.job();
     // The statement is accepted, so the client must get its number even if nothing more can be read.
     let wait = if statement.record.waits_for_earlier {
@@ -80,9 +82,11 @@ pub(crate) async fn run(
     } else {
         END_WAIT
     };
-    let waiting = service.until_ended(job, None, Instant::now() + wait);
+    let waiting = services
+        .statements
+        .until_ended(job, None, Instant::now() + wait);
     let statement = waiting.await.unwrap_or(statement);
-    let view = match view(service, &call, &statement).await {
+    let view = match view(&services, &call, &statement).await {
         Ok(view) => view,
         Err(_) => View::new(&statement, "running"),
     };
@@ -97,17 +101,18 @@ pub(crate) async fn run(
 }
 
 pub(crate) async fn show(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path((named, statement)): Path<(IdOrName, u64)>,
 ) -> Result<Json<View>, Refusal> {
-    let service = front.service();
-    let job = find(service, &call, &named, statement).await?.job();
+    let job = find(&services, &call, &named, statement).await?.job();
     let until = Instant::now() + END_WAIT;
-    let waiting = service.await_statement(&call.caller, job, None, until);
+    let waiting = services
+        .statements
+        .await_statement(&call.caller, job, None, until);
     let statement = waiting.await?;
     let until = Instant::now() + RESULT_WAIT;
-    Ok(Json(view_by(service, &call, &statement, until).await?))
+    Ok(Json(view_by(&services, &call, &statement, until).await?))
 }
 
 /// The order of a list: `desc`, or else the oldest first.
@@ -124,15 +129,14 @@ pub(crate) struct List {
 }
 
 pub(crate) async fn list(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
     Query(window): Query<Window>,
     Query(ListOrder { order }): Query<ListOrder>,
 ) -> Result<Json<List>, Refusal> {
-    let service = front.service();
-    let session = sessions::find(service, &call, &named).await?;
-    let mut all = newest(service, &call, session_id(&session.record.session_id)?).await?;
+    let session = sessions::find(&services, &call, &named).await?;
+    let mut all = newest(&services, &call, session_id(&session.record.session_id)?).await?;
     if !order.is_some_and(|it| it.trim().eq_ignore_ascii_case("desc")) {
         all.reverse();
     }
@@ -140,7 +144,7 @@ pub(crate) async fn list(
     let until = Instant::now() + RESULT_WAIT;
     let mut statements = Vec::new();
     for statement in window.of(all, i64::MAX) {
-        statements.push(match view_by(service, &call, &statement, until).await {
+        statements.push(match view_by(&services, &call, &statement, until).await {
             Ok(view) => view,
             Err(error) if error.code == ErrorCode::Forbidden => return Err(error.into()),
             // A result that has expired or is lost must not hide the other statements.
@@ -158,7 +162,7 @@ pub(crate) async fn list(
 
 /// The statements that the list of a session has, the newest first.
 async fn newest(
-    service: &Service,
+    services: &Services,
     call: &Call,
     session: SessionId,
 ) -> Result<Vec<StatementSnapshot>, ServiceError> {
@@ -168,7 +172,8 @@ async fn newest(
     };
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let page = service
+        let page = services
+            .statements
             .statements(&call.caller, &filter, after, LISTED)
             .await?;
         for statement in page.statements {
@@ -187,13 +192,13 @@ async fn newest(
 /// Like [`view`], but tries again until `until` if no node with the result answers. That node may have just failed, and
 /// clients do not ask again after an error.
 async fn view_by(
-    service: &Service,
+    services: &Services,
     call: &Call,
     statement: &StatementSnapshot,
     until: Instant,
 ) -> Result<View, ServiceError> {
     loop {
-        match view(service, call, statement).await {
+        match view(services, call, statement).await {
             Err(error) if error.code.kind().status == 503 && Instant::now() < until => {
                 sleep(RETRY_EVERY).await;
             }
@@ -203,13 +208,15 @@ async fn view_by(
 }
 
 pub(crate) async fn cancel(
-    State(front): State<Front>,
+    State(services): State<Services>,
     call: Call,
     Path((named, statement)): Path<(IdOrName, u64)>,
 ) -> Result<Json<Value>, Refusal> {
-    let service = front.service();
-    let found = find(service, &call, &named, statement).await?;
-    service.cancel(&call.caller, found.job(), None).await?;
+    let found = find(&services, &call, &named, statement).await?;
+    services
+        .statements
+        .cancel(&call.caller, found.job(), None)
+        .await?;
     Ok(Json(json!({"msg": "canceled"})))
 }
 
@@ -220,7 +227,7 @@ fn session_id(id: &str) -> Result<SessionId, ServiceError> {
 
 /// Finds a statement that belongs to this Livy session.
 async fn find(
-    service: &Service,
+    services: &Services,
     call: &Call,
     named: &IdOrName,
     statement: u64,
@@ -228,13 +235,15 @@ async fn find(
     let session = match named {
         // The statement can be read after its session has ended.
         IdOrName::Id(number) => *number,
-        IdOrName::Name(_) => sessions::number(&sessions::find(service, call, named).await?),
+        IdOrName::Name(_) => sessions::number(&sessions::find(services, call, named).await?),
     };
     let unknown = || {
         let message = format!("Statement '{statement}' not found in session '{session}'.");
         ServiceError::new(ErrorCode::StatementNotFound, message)
     };
-    let found = service.statement(&call.caller, JobId(statement), None);
+    let found = services
+        .statements
+        .statement(&call.caller, JobId(statement), None);
     let found = found.await.map_err(|error| match error.code {
         ErrorCode::StatementNotFound => ServiceError {
             is_hidden: error.is_hidden,
@@ -250,14 +259,14 @@ async fn find(
 }
 
 async fn view(
-    service: &Service,
+    services: &Services,
     call: &Call,
     statement: &StatementSnapshot,
 ) -> Result<View, ServiceError> {
     let record = &statement.record;
     let output = match record.state() {
         StatementState::Succeeded => {
-            let table = rows::read(service, &call.caller, statement).await?;
+            let table = rows::read(services, &call.caller, statement).await?;
             Output::Ok {
                 execution_count: record.job,
                 data: Data { table },

@@ -40,8 +40,12 @@ async fn report(
     Path(id): Path<String>,
     Json(report): Json<DriverReport>,
 ) -> Result<Json<DriverResponse>, Problem> {
-    let caller = api.service().caller(Instant::now());
-    let response = api.service().on_driver_report(&caller, &id, report).await?;
+    let caller = api.services().core.caller(Instant::now());
+    let response = api
+        .services()
+        .servers
+        .on_driver_report(&caller, &id, report)
+        .await?;
     Ok(Json(response))
 }
 
@@ -57,9 +61,11 @@ async fn report_of_batch(
     headers: HeaderMap,
     Json(report): Json<BatchDriverReport>,
 ) -> Result<Json<BatchDriverResponse>, Problem> {
-    let service = api.service();
-    let caller = service.caller(Instant::now());
-    let handling = service.on_batch_report(&caller, id, secret(&headers), report);
+    let services = api.services();
+    let caller = services.core.caller(Instant::now());
+    let handling = services
+        .batches
+        .on_batch_report(&caller, id, secret(&headers), report);
     Ok(Json(handling.await?))
 }
 
@@ -69,9 +75,11 @@ async fn locks_of_batch(
     headers: HeaderMap,
     Json(report): Json<LockReport>,
 ) -> Result<Json<LockAnswer>, Problem> {
-    let service = api.service();
-    let caller = service.caller(Instant::now());
-    let handling = service.on_batch_locks(&caller, id, secret(&headers), &report);
+    let services = api.services();
+    let caller = services.core.caller(Instant::now());
+    let handling = services
+        .batches
+        .on_batch_locks(&caller, id, secret(&headers), &report);
     Ok(Json(handling.await?))
 }
 
@@ -89,7 +97,7 @@ async fn log_of_batch(
     headers: HeaderMap,
     request: Request,
 ) -> Result<Response, Problem> {
-    let service = api.service();
+    let services = api.services();
     let mut body = request.into_body().into_data_stream();
     let mut data = BytesMut::new();
     loop {
@@ -102,8 +110,10 @@ async fn log_of_batch(
         }
         let data = data.split().freeze();
         let end = offset + data.len() as u64;
-        let caller = service.caller(Instant::now());
-        let storing = service.store_batch_log(&caller, id, secret(&headers), offset, data);
+        let caller = services.core.caller(Instant::now());
+        let storing = services
+            .batches
+            .store_batch_log(&caller, id, secret(&headers), offset, data);
         let length = storing.await?;
         if length < offset {
             let body = Json(LogLength { length });
@@ -124,9 +134,11 @@ async fn file_of_batch(
 ) -> Result<Response, Problem> {
     let id = id.parse();
     let id = id.map_err(|_| Problem::of_status(StatusCode::NOT_FOUND))?;
-    let service = api.service();
-    let caller = service.caller(Instant::now());
-    let opening = service.batch_file(&caller, id, secret(&headers), &name);
+    let services = api.services();
+    let caller = services.core.caller(Instant::now());
+    let opening = services
+        .batches
+        .batch_file(&caller, id, secret(&headers), &name);
     let (length, content) = opening.await?;
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
@@ -136,7 +148,7 @@ async fn file_of_batch(
 }
 
 async fn plugin(State(api): State<Api>) -> Response {
-    let config = api.service().config();
+    let config = api.services().core.config();
     let jar = plugin::offered_jar(&plugin::folder(&config));
     match tokio::fs::read(jar).await {
         Ok(jar) => ([(header::CONTENT_TYPE, "application/java-archive")], jar).into_response(),

@@ -1,4 +1,4 @@
-//! The REST API, the actuator, the web console and MCP. Converts HTTP requests to calls of the [`Service`].
+//! The REST API, the actuator, the web console and MCP. Converts HTTP requests to calls of the [`Services`].
 //!
 //! [`router()`] creates the routes, [`start()`] runs the server.
 //!
@@ -35,19 +35,40 @@ use libra_front::Front;
 use libra_front::PortServer;
 use libra_front::serve_http;
 use libra_front::tls::Connections;
-use libra_service::{Caller, Held, Limit, Service, ServiceError};
+use libra_service::{
+    AuthService, BatchService, Caller, ClusterService, Core, Held, Limit, PoolService,
+    ResultService, RightsService, ServerService, ServiceError, SessionService, StatementService,
+    UserService,
+};
 
 /// Extra time for the server to stop, after the grace period of its requests.
 const END_MARGIN: Duration = Duration::from_secs(5);
+
+/// The services that this port uses.
+#[derive(Clone)]
+pub struct Services {
+    pub core: Arc<Core>,
+    pub auth: Arc<AuthService>,
+    pub servers: Arc<ServerService>,
+    pub rights: Arc<RightsService>,
+    pub pools: Arc<PoolService>,
+    pub users: Arc<UserService>,
+    pub sessions: Arc<SessionService>,
+    pub statements: Arc<StatementService>,
+    pub results: Arc<ResultService>,
+    pub batches: Arc<BatchService>,
+    pub cluster: Arc<ClusterService>,
+}
 
 /// Starts the REST server.
 pub fn start(
     connections: Connections,
     front: Front,
+    services: Services,
     options: HttpOptions,
     metrics: Metrics,
 ) -> PortServer {
-    let router = router_with(front, options.clone(), metrics);
+    let router = router_with(front, services, options.clone(), metrics);
     let closing = CancellationToken::new();
     let served = serve_http(connections, router, options.server(), closing.clone());
     PortServer::start(closing, options.shutdown_grace + END_MARGIN, served)
@@ -61,14 +82,16 @@ pub struct Api {
 
 struct Inner {
     front: Front,
+    services: Services,
     options: HttpOptions,
     metrics: Metrics,
 }
 
 impl Api {
-    fn new(front: Front, options: HttpOptions, metrics: Metrics) -> Self {
+    fn new(front: Front, services: Services, options: HttpOptions, metrics: Metrics) -> Self {
         let inner = Inner {
             front,
+            services,
             options,
             metrics,
         };
@@ -81,8 +104,8 @@ impl Api {
         &self.inner.front
     }
 
-    pub fn service(&self) -> &Service {
-        self.inner.front.service()
+    pub fn services(&self) -> &Services {
+        &self.inner.services
     }
 
     pub fn options(&self) -> &HttpOptions {
@@ -98,7 +121,7 @@ impl Api {
     /// # Errors
     /// When too many event streams and downloads are open, or too many of them belong to the caller.
     pub(crate) fn open_stream(&self, caller: &Caller) -> Result<OpenStream, ServiceError> {
-        let holder = self.service().holder(caller.identity());
+        let holder = self.services().core.holder(caller.identity());
         Ok(OpenStream {
             _held: holder.hold(Limit::Streams, 1)?,
             _counted: self.metrics().count_open_stream(),

@@ -7,7 +7,6 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use http::StatusCode;
 use libra_front::Front;
-use libra_service::Service;
 use tower_http::compression::CompressionLayer;
 
 use super::layers::{authenticate, compress, cors, limits, observe, pages, problems, trace};
@@ -15,18 +14,27 @@ use super::metrics::Metrics;
 use super::problem::Problem;
 use super::routes::{self, events, profile, result, statements};
 use super::{Api, HttpOptions, actuator, drivers, mcp, openapi};
-use crate::console;
+use crate::{Services, console};
 
 /// Creates the routes of a node, with their own metrics.
-pub fn router(service: Service, options: HttpOptions) -> Router {
+pub fn router(services: Services, options: HttpOptions) -> Router {
     let metrics = Metrics::default();
-    let front = Front::new(service, metrics.registry());
-    router_with(front, options, metrics)
+    let front = Front::new(
+        services.core.clone(),
+        services.auth.clone(),
+        metrics.registry(),
+    );
+    router_with(front, services, options, metrics)
 }
 
 /// Creates the routes of a node, with metrics that other parts of the node share.
-pub(super) fn router_with(front: Front, options: HttpOptions, metrics: Metrics) -> Router {
-    let api = Api::new(front, options, metrics);
+pub(super) fn router_with(
+    front: Front,
+    services: Services,
+    options: HttpOptions,
+    metrics: Metrics,
+) -> Router {
+    let api = Api::new(front, services, options, metrics);
     let routes = Router::new()
         .merge(api_routes(&api))
         .merge(Router::from(actuator::routes()))

@@ -83,7 +83,7 @@ pub(crate) async fn serve(thrift: Thrift, connection: Connection, first: u8) {
     if let Err(End::Refused(error)) = transport.run().await {
         let _ = timeout(LINGER, transport.refuse(&error.message)).await;
     }
-    close_abandoned(transport.thrift.front.service(), &transport.sender);
+    close_abandoned(&transport.thrift.services, &transport.sender);
 }
 
 impl Transport {
@@ -163,14 +163,14 @@ impl Transport {
         &mut self,
         parse: fn(&mut &[u8]) -> Result<(), ParseError>,
     ) -> Result<(Bytes, Option<Held>), End> {
-        let service = self.thrift.front.service();
+        let services = &self.thrift.services;
         let memory = self
             .holder
             .as_ref()
             .map(|it| it.hold(Limit::RequestBytes, 0))
             .transpose()?;
         let limit = if memory.is_some() {
-            service.config().limits.body_bytes
+            services.core.config().limits.body_bytes
         } else {
             MAX_LOGIN_BYTES
         };
@@ -196,7 +196,7 @@ impl Transport {
             self.input.reserve(4 << 10);
             let read = tokio::select! {
                 read = timeout(IDLE_TIMEOUT, self.connection.read_buf(&mut self.input)) => read.unwrap_or(Ok(0))?,
-                () = service.drained() => 0,
+                () = services.core.drained() => 0,
             };
             if read == 0 {
                 return Err(End::Closed);
@@ -219,8 +219,8 @@ impl Transport {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), End> {
         let limit = self
             .thrift
-            .front
-            .service()
+            .services
+            .core
             .options()
             .config
             .limits

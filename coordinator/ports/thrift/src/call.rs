@@ -8,11 +8,12 @@ use libra_front::tls::Peer;
 use libra_front::{Access, ForeignUsers, Front, claimed_user, name_and_password};
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::{JobId, UserName};
-use libra_service::{Caller, Credentials, ErrorCode, Held, Limit, Service, ServiceError};
+use libra_service::{Caller, Credentials, ErrorCode, Held, Limit, ServiceError};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
+use crate::Services;
 use crate::codec::Value;
 use crate::hive::{Handle, Request};
 use crate::pages::Readers;
@@ -27,6 +28,7 @@ const LOGIN: &str = "login";
 #[derive(Clone)]
 pub(crate) struct Thrift {
     pub(crate) front: Front,
+    pub(crate) services: Services,
     pub(crate) readers: Arc<Readers>,
     /// The lines of each statement's log that this node has sent.
     pub(crate) sent_logs: Arc<Mutex<BTreeMap<JobId, Vec<String>>>>,
@@ -64,9 +66,10 @@ impl Sender {
 }
 
 impl Thrift {
-    pub(crate) fn new(front: Front) -> Self {
+    pub(crate) fn new(front: Front, services: Services) -> Self {
         Self {
             front,
+            services,
             readers: Arc::default(),
             sent_logs: Arc::default(),
         }
@@ -125,7 +128,7 @@ impl Thrift {
 /// A call with an authenticated caller.
 pub(crate) struct Call<'a> {
     pub(crate) thrift: &'a Thrift,
-    pub(crate) service: &'a Service,
+    pub(crate) services: &'a Services,
     pub(crate) sender: &'a Sender,
     pub(crate) caller: Caller,
     pub(crate) sequence: i32,
@@ -147,7 +150,8 @@ impl Call<'_> {
         self.sender.foreign_users.check(caller)?;
         if caller.user() != self.caller.user() {
             *self.held.lock() = self
-                .service
+                .services
+                .core
                 .holder(caller.identity())
                 .hold(Limit::Requests, 1)?;
         }

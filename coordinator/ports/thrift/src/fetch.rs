@@ -31,13 +31,14 @@ const END_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn schema(call: &Call<'_>) -> Result<Fields, Failure> {
     let (session, statement) = find(call).await?;
-    let statement = until_succeeded(call.service, statement.job()).await?;
+    let statement = until_succeeded(call.services, statement.job()).await?;
     let columns = match statement.result_summary()? {
         Some(summary) => summary.schema,
         None => match &*call.thrift.readers.of(statement.job()).lock().await {
             Some(reader) => render::columns(&reader.fields),
             None => {
-                call.service
+                call.services
+                    .results
                     .columns_once(&session.caller, &statement)
                     .await?
                     .0
@@ -61,7 +62,8 @@ pub(crate) async fn results(call: &Call<'_>) -> Result<Fields, Failure> {
     let (job, until) = (statement.job(), Instant::now() + LEADER_WAIT);
     if statement.is_past {
         // This fails with the reason.
-        call.service
+        call.services
+            .results
             .open_result(&session.caller, &statement)
             .await?;
     }
@@ -88,7 +90,7 @@ async fn try_fetch(
     job: JobId,
     kept: &mut Option<Reader>,
 ) -> Result<Option<Fields>, Failure> {
-    let service = call.service;
+    let services = call.services;
     let caller = || {
         session
             .caller
@@ -97,22 +99,23 @@ async fn try_fetch(
     };
     // While the session stays with one binary connection, all its cursors have moved through this node.
     if call.sender.sessions.is_none() {
-        service.catch_up(&caller()).await?;
+        services.core.catch_up(&caller()).await?;
     }
     let statement = match kept {
-        Some(_) => service.local_statement(job, None)?,
-        None => until_succeeded(service, job).await?,
+        Some(_) => services.statements.local_statement(job, None)?,
+        None => until_succeeded(services, job).await?,
     };
     let last = statement.record.cursor.unwrap_or_default();
     let wanted = wanted_page(call, session.call_number(call), last)?;
     let mut reader = match kept.take_if(|it| it.reaches(wanted.start)) {
         Some(reader) => reader,
-        None => Reader::open(service, &caller(), &statement, wanted.start).await?,
+        None => Reader::open(services, &caller(), &statement, wanted.start).await?,
     };
     let page = match reader.page(wanted.start, wanted.end - wanted.start).await {
         Ok(page) => page,
         Err(error) => {
-            let ended = service
+            let ended = services
+                .statements
                 .until_ended(job, None, Instant::now() + END_TIMEOUT)
                 .await?;
             let has_failed = ended.has_ended() && !ended.has_result();
@@ -139,7 +142,10 @@ async fn try_fetch(
     // The first of them is recorded, because `FETCH_PRIOR` counts from the start of the last page.
     let is_current = next == last
         || is_at_end && last.start == last.end
-        || service.move_cursor(&caller(), &statement, next).await?;
+        || services
+            .statements
+            .move_cursor(&caller(), &statement, next)
+            .await?;
     Ok(is_current.then(|| response(&rows, page.has_more)))
 }
 

@@ -64,7 +64,7 @@ async fn read_and_answer(thrift: &Thrift, request: Request) -> Result<Vec<u8>, S
     };
     let access = thrift.log_in(&sender).await?;
     let memory = access.holder().hold(Limit::RequestBytes, 0)?;
-    let limit = thrift.front.service().config().limits.body_bytes;
+    let limit = thrift.services.core.config().limits.body_bytes;
     let (mut parts, mut message) = (request.into_body().into_data_stream(), BytesMut::new());
     while let Some(part) = parts.next().await {
         let part = part.map_err(|_| invalid_request("its body has ended early"))?;

@@ -25,12 +25,16 @@ mod pages;
 mod sessions;
 mod settings;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::channel::mpsc;
 use libra_front::tls::Connections;
 use libra_front::{Front, HttpServerOptions, PortServer, serve_http};
+use libra_service::{
+    AuthService, Core, PoolService, ResultService, SessionService, StatementService,
+};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -39,15 +43,31 @@ use call::Thrift;
 /// Time for open calls to finish when the node stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
+/// The services that this port uses.
+#[derive(Clone)]
+pub struct Services {
+    pub core: Arc<Core>,
+    pub auth: Arc<AuthService>,
+    pub pools: Arc<PoolService>,
+    pub sessions: Arc<SessionService>,
+    pub statements: Arc<StatementService>,
+    pub results: Arc<ResultService>,
+}
+
 /// Serves clients until `closing` is cancelled.
-pub fn start(mut connections: Connections, front: Front, closing: CancellationToken) -> PortServer {
-    let limits = &front.service().options().config.limits;
+pub fn start(
+    mut connections: Connections,
+    front: Front,
+    services: Services,
+    closing: CancellationToken,
+) -> PortServer {
+    let limits = &services.core.options().config.limits;
     let options = HttpServerOptions {
         header_bytes: limits.header_bytes.min(binary::MAX_LOGIN_BYTES),
         stalled_reader: limits.stalled_reader,
         shutdown_grace: SHUTDOWN_GRACE,
     };
-    let thrift = Thrift::new(front);
+    let thrift = Thrift::new(front, services);
     let (to_http, for_http) = mpsc::unbounded();
     let http = serve_http(
         for_http.boxed().into(),

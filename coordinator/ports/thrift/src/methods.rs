@@ -94,7 +94,7 @@ async fn answer_parsed(
         };
         let call = Call {
             thrift,
-            service: thrift.front.service(),
+            services: &thrift.services,
             sender,
             caller: caller.with_leader_deadline(Instant::now() + LEADER_WAIT),
             sequence: message.sequence,

@@ -46,10 +46,11 @@ fn with_handle(session: &Session, job: JobId, kind: i32) -> Fields {
 pub(crate) async fn find(call: &Call<'_>) -> Result<(Session, StatementSnapshot), ServiceError> {
     let session = Session::of(call).await?;
     let job = JobId(call.handle(THandleIdentifier::GUID)?.as_u64_pair().1);
-    let is_known = call.service.local_statement(job, None).is_ok();
+    let is_known = call.services.statements.local_statement(job, None).is_ok();
     let caller = session.caller.clone().with_stale_reads(is_known);
     let statement = call
-        .service
+        .services
+        .statements
         .statement(&caller, job, Some(&session.id))
         .await?;
     Ok((session, statement))
@@ -83,7 +84,7 @@ pub(crate) async fn execute(call: &Call<'_>) -> Result<Fields, Failure> {
         .number()
         .is_none_or(|runs_async| runs_async == 0)
     {
-        until_succeeded(call.service, statement.job()).await?;
+        until_succeeded(call.services, statement.job()).await?;
     }
     Ok(with_handle(
         &session,
@@ -133,7 +134,7 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
         ..SubmitRequest::sql(format!("SHOW JDBC METADATA {listing}"))
     };
     let job = session.submit(call, request, &[]).await?.job();
-    match until_succeeded(call.service, job).await {
+    match until_succeeded(call.services, job).await {
         Ok(_) => Ok(with_handle(&session, job, kind)),
         Err(Failure::Statement(record))
             if record
@@ -158,7 +159,11 @@ pub(crate) async fn status(call: &Call<'_>) -> Result<Fields, Failure> {
             } else {
                 JDBC_POLL
             };
-        statement = call.service.until_readable(statement.job(), until).await?;
+        statement = call
+            .services
+            .statements
+            .until_readable(statement.job(), until)
+            .await?;
     }
     let record = &statement.record;
     let has_timed_out = record
@@ -202,7 +207,8 @@ pub(crate) async fn close(call: &Call<'_>) -> Result<Fields, Failure> {
     let (session, statement) = find(call).await?;
     let was_read = call.thrift.readers.remove(statement.job());
     if !statement.has_ended() && !was_read {
-        call.service
+        call.services
+            .statements
             .cancel(&session.caller, statement.job(), None)
             .await?;
     }

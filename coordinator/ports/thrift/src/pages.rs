@@ -10,12 +10,13 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use libra_proto::spark::data_type::StructField;
 use libra_proto::types::JobId;
 use libra_service::{
-    Caller, ErrorCode, Held, Limit, OneTimeResult, Service, ServiceError, StatementSnapshot,
-    unreadable,
+    Caller, ErrorCode, Held, Limit, OneTimeResult, ServiceError, StatementSnapshot, unreadable,
 };
 use libra_storage::decode_message;
 use parking_lot::Mutex;
 use tokio::time::Instant;
+
+use crate::Services;
 
 /// An unused reader of a stored result is closed after this time. The next call opens it again.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -82,15 +83,23 @@ pub(crate) struct Page {
 impl Reader {
     /// Opens the result of a readable statement at the row `start`.
     pub(crate) async fn open(
-        service: &Service,
+        services: &Services,
         caller: &Caller,
         statement: &StatementSnapshot,
         start: u64,
     ) -> Result<Self, ServiceError> {
         let (job, is_stored) = (statement.job(), statement.has_ended());
-        let _stream = service.holder(caller.identity()).hold(Limit::Streams, 1)?;
+        let _stream = services
+            .core
+            .holder(caller.identity())
+            .hold(Limit::Streams, 1)?;
         let (fields, rest) = if is_stored {
-            match service.open_result(caller, statement).await?.reader {
+            match services
+                .results
+                .open_result(caller, statement)
+                .await?
+                .reader
+            {
                 Some(reader) if reader.is_truncated() => return Err(not_stored(job)),
                 Some(reader) => {
                     let batches = reader
@@ -101,7 +110,7 @@ impl Reader {
                 None => (Vec::new(), None),
             }
         } else if statement.record.cursor.is_none() {
-            let result = service.read_once(caller, statement).await?;
+            let result = services.results.read_once(caller, statement).await?;
             (result.fields().to_vec(), Some(batches_of(job, result)))
         } else {
             return Err(not_stored(job));

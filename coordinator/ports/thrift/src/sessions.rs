@@ -10,12 +10,13 @@ use libra_proto::registry::{SessionRecord, StatementSource, ThriftSession};
 use libra_proto::sql::{KEYWORDS, quoted};
 use libra_proto::types::{JobId, SessionId};
 use libra_service::{
-    Caller, Client, ErrorCode, NewClientSession, Service, ServiceError, StatementSnapshot,
-    Submission, body_hash, without_ignored,
+    Caller, Client, ErrorCode, NewClientSession, ServiceError, StatementSnapshot, Submission,
+    body_hash,
 };
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
+use crate::Services;
 use crate::call::{Call, Failure, LEADER_WAIT, Sender};
 use crate::codec::{Fields, Value, frame, kind};
 use crate::hive::{
@@ -43,8 +44,12 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    async fn find(service: &Service, caller: &Caller, handle: Uuid) -> Result<Self, ServiceError> {
-        let (record, caller) = service.thrift_session(caller, handle).await?;
+    async fn find(
+        services: &Services,
+        caller: &Caller,
+        handle: Uuid,
+    ) -> Result<Self, ServiceError> {
+        let (record, caller) = services.sessions.thrift_session(caller, handle).await?;
         Ok(Self {
             handle,
             id: record.session_id.parse().map_err(ServiceError::internal)?,
@@ -61,7 +66,7 @@ impl Session {
     /// The live session of a call. The handle of a session and that of an operation both have its UUID as their secret.
     pub(crate) async fn of(call: &Call<'_>) -> Result<Self, ServiceError> {
         let handle = call.handle(THandleIdentifier::SECRET)?;
-        let session = Self::find(call.service, &call.caller, handle).await?;
+        let session = Self::find(call.services, &call.caller, handle).await?;
         call.continue_as(&session.caller)?;
         if !session.record.state().is_live() {
             let message = format!("session `{}` has ended: connect again", session.id);
@@ -69,12 +74,16 @@ impl Session {
         }
         let connection = call.sender.connection();
         if session.thrift.connection != connection {
-            call.service
+            call.services
+                .sessions
                 .record_thrift_connection(&session.caller, &session.record, &connection)
                 .await?;
             remember(call.sender, session.handle, &session.caller);
         }
-        call.service.touch_client_session(&session.id).await;
+        call.services
+            .sessions
+            .touch_client_session(&session.id)
+            .await;
         Ok(session)
     }
 
@@ -95,11 +104,12 @@ impl Session {
     ) -> Result<StatementSnapshot, ServiceError> {
         if call.sender.sessions.is_none() {
             // The SET before may have gone through another node.
-            call.service.catch_up(&self.caller).await?;
+            call.services.core.catch_up(&self.caller).await?;
         }
-        let (state, has_pool) = (call.service.session_state(&self.id), |name: &str| {
-            call.service.has_pool(name)
-        });
+        let (state, has_pool) = (
+            call.services.sessions.session_state(&self.id),
+            |name: &str| call.services.pools.has_pool(name),
+        );
         settings::apply(
             &mut request,
             &self.record,
@@ -131,7 +141,8 @@ impl Session {
             trace_context: None,
         };
         Ok(call
-            .service
+            .services
+            .statements
             .submit(&self.caller, submission)
             .await?
             .statement)
@@ -140,10 +151,11 @@ impl Session {
 
 /// Waits until the rows of a statement can be read.
 pub(crate) async fn until_succeeded(
-    service: &Service,
+    services: &Services,
     job: JobId,
 ) -> Result<StatementSnapshot, Failure> {
-    let statement = service
+    let statement = services
+        .statements
         .until_readable(job, Instant::now() + FOR_EVER)
         .await?;
     if !statement.is_readable() {
@@ -171,7 +183,7 @@ pub(crate) fn protocol_version(request: &Value<'_>) -> i32 {
 }
 
 pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
-    let (service, version) = (call.service, protocol_version(call.request));
+    let (services, version) = (call.services, protocol_version(call.request));
     if version < OLDEST_VERSION {
         return Err(ServiceError::invalid(
             "client_protocol",
@@ -188,7 +200,7 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
     let mut caller = call.caller.clone().with_unchecked_name(claimed);
     for (key, name) in &opening.users {
         let user = proxied_user(&caller, key, name)?;
-        caller = service.act_for(caller, user).await?;
+        caller = services.auth.act_for(caller, user).await?;
     }
     call.continue_as(&caller)?;
     let username = call
@@ -196,15 +208,19 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
         .field(TOpenSessionReq::USERNAME)
         .text()
         .unwrap_or_default();
-    service.check_client_name(&caller, "username", username)?;
+    services
+        .auth
+        .check_client_name(&caller, "username", username)?;
 
     let named = opening.pool();
     let pool = named
         .as_ref()
-        .and_then(|(key, name)| settings::pool_named(key, name, |it| service.has_pool(it)));
+        .and_then(|(key, name)| settings::pool_named(key, name, |it| services.pools.has_pool(it)));
     let unknown = named.filter(|_| pool.is_none());
-    let pool = pool.unwrap_or_else(|| service.default_pool(&caller));
-    let (conf, mut notes) = without_ignored(service, &caller, &pool, opening.conf.clone());
+    let pool = pool.unwrap_or_else(|| services.pools.default_pool(&caller));
+    let (conf, mut notes) = services
+        .sessions
+        .without_ignored(&caller, &pool, opening.conf.clone());
     notes.extend(unknown.map(|(key, _)| format!("Ignored, because Libra has no such pool: {key}")));
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
@@ -219,12 +235,18 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
     };
     let handle = Uuid::new_v4();
     remember(call.sender, handle, &caller);
-    service.open_thrift_session(&caller, handle, new).await?;
+    services
+        .sessions
+        .open_thrift_session(&caller, handle, new)
+        .await?;
 
     let caller = caller.with_leader_deadline(Instant::now() + LEADER_WAIT);
-    let session = Session::find(service, &caller, handle).await?;
+    let session = Session::find(services, &caller, handle).await?;
     if let Err(failure) = use_schema(call, &session, &opening).await {
-        service.close_session(&caller, &session.id).await?;
+        services
+            .sessions
+            .close_session(&caller, &session.id)
+            .await?;
         return Err(failure);
     }
     let identifier = Fields::new()
@@ -260,7 +282,7 @@ async fn use_schema(
     if !name.is_empty() {
         let request = SubmitRequest::sql(format!("USE {}", name.join(".")));
         until_succeeded(
-            call.service,
+            call.services,
             session.submit(call, request, &[]).await?.job(),
         )
         .await?;
@@ -270,8 +292,9 @@ async fn use_schema(
 
 pub(crate) async fn close(call: &Call<'_>) -> Result<Fields, Failure> {
     let handle = call.handle(THandleIdentifier::SECRET)?;
-    let session = Session::find(call.service, &call.caller, handle).await?;
-    call.service
+    let session = Session::find(call.services, &call.caller, handle).await?;
+    call.services
+        .sessions
         .close_session(&session.caller, &session.id)
         .await?;
     if let Some(sessions) = &call.sender.sessions {
@@ -300,7 +323,8 @@ pub(crate) async fn info(call: &Call<'_>) -> Result<Fields, Failure> {
         }
         TGetInfoType::DBMS_VER => Fields::new().bytes(
             TGetInfoValue::STRING_VALUE,
-            call.service
+            call.services
+                .sessions
                 .spark_version(&session.caller, &session.id)
                 .await?,
         ),
@@ -324,20 +348,20 @@ pub(crate) async fn info(call: &Call<'_>) -> Result<Fields, Failure> {
 
 /// Closes the sessions of a binary connection that has ended, unless the client goes on with them elsewhere. Their
 /// queries are cancelled, but their writes may end.
-pub(crate) fn close_abandoned(service: &Service, sender: &Sender) {
+pub(crate) fn close_abandoned(services: &Services, sender: &Sender) {
     for (handle, caller) in sender
         .sessions
         .iter()
         .flat_map(|it| std::mem::take(&mut *it.lock()))
     {
-        let (service, connection) = (service.clone(), sender.connection());
+        let (services, connection) = (services.clone(), sender.connection());
         tokio::spawn(async move {
             loop {
                 sleep(RECONNECT_TIME).await;
                 let caller = caller
                     .clone()
                     .with_leader_deadline(Instant::now() + LEADER_WAIT);
-                match close_unless_it_writes(&service, &caller, handle, &connection).await {
+                match close_unless_it_writes(&services, &caller, handle, &connection).await {
                     Ok(false) => {}
                     Err(error) if error.code == ErrorCode::NoLeader => {}
                     Ok(true) => return,
@@ -352,23 +376,29 @@ pub(crate) fn close_abandoned(service: &Service, sender: &Sender) {
 
 /// Returns false if the session must be looked at again.
 async fn close_unless_it_writes(
-    service: &Service,
+    services: &Services,
     caller: &Caller,
     handle: Uuid,
     connection: &str,
 ) -> Result<bool, ServiceError> {
-    service.catch_up(caller).await?;
-    let session = Session::find(service, caller, handle).await?;
+    services.core.catch_up(caller).await?;
+    let session = Session::find(services, caller, handle).await?;
     if session.thrift.connection != connection {
         return Ok(true);
     }
-    let active = service.active_statements(caller, &session.id).await?;
+    let active = services
+        .statements
+        .active_statements(caller, &session.id)
+        .await?;
     for query in active.iter().filter(|it| it.record.only_reads) {
-        service.cancel(caller, query.job(), None).await?;
+        services
+            .statements
+            .cancel(caller, query.job(), None)
+            .await?;
     }
     let has_writes = active.iter().any(|it| !it.record.only_reads);
     if !has_writes {
-        service.close_session(caller, &session.id).await?;
+        services.sessions.close_session(caller, &session.id).await?;
     }
     Ok(!has_writes)
 }

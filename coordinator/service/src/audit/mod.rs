@@ -15,6 +15,7 @@ use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::clock::now_ms;
@@ -33,7 +34,7 @@ use tokio::time::sleep;
 use crate::audit::redaction::redacted;
 use crate::audit::refusals::Sender;
 use crate::{
-    BackgroundService, Caller, ComponentHealth, ErrorCode, Identity, Service, ServiceError,
+    BackgroundService, Caller, ComponentHealth, Core, ErrorCode, Identity, ServiceError,
     StatementSnapshot,
 };
 
@@ -44,11 +45,11 @@ const REFUSAL_PERIOD: Duration = Duration::from_secs(60);
 /// The error class of a statement whose user lacks a right. The message names the user, the right and the object.
 const PERMISSION_DENIED: &str = "LIBRA_PERMISSION_DENIED";
 
-impl Service {
+impl Core {
     /// Writes a request to the audit log if it was refused because its credential is not valid or does not allow the
     /// request.
     pub fn audit_refusal(
-        &self,
+        self: &Arc<Self>,
         identity: Option<&Identity>,
         client: Option<SocketAddr>,
         request: &str,
@@ -58,18 +59,18 @@ impl Service {
             error.code,
             ErrorCode::Unauthenticated | ErrorCode::Forbidden | ErrorCode::UserDisabled
         );
-        if !(is_refusal || error.is_hidden) || self.inner.options.config.audit.file.is_none() {
+        if !(is_refusal || error.is_hidden) || self.options.config.audit.file.is_none() {
             return;
         }
         let user = identity
             .map(|identity| identity.user.as_str())
             .or(error.disabled_user());
-        let noted = self.inner.refusals.lock().note(Sender::new(user, client));
+        let noted = self.refusals.lock().note(Sender::new(user, client));
         if noted.starts_period {
-            let service = self.clone();
+            let core = self.clone();
             tokio::spawn(async move {
                 sleep(REFUSAL_PERIOD).await;
-                service.write_counts();
+                core.write_counts();
             });
         }
         if !noted.is_written {
@@ -88,7 +89,7 @@ impl Service {
 
     /// Writes one line for each sender, with the number of refused requests that were not logged one by one.
     fn write_counts(&self) {
-        let rest = self.inner.refusals.lock().end();
+        let rest = self.refusals.lock().end();
         for (sender, count) in rest {
             let (user, client) = match sender {
                 Sender::User(user) => (user, String::new()),
@@ -191,7 +192,7 @@ impl Service {
     }
 
     fn audited_sql(&self, code: &str) -> Option<String> {
-        match self.inner.options.config.audit.sql {
+        match self.options.config.audit.sql {
             AuditedSql::Redacted => Some(redacted(code)),
             AuditedSql::Full => Some(secrets::redact(code).into_owned()),
             AuditedSql::None => None,
@@ -205,10 +206,10 @@ impl Service {
     }
 
     fn write(&self, mut line: Map<String, Value>) {
-        let Some(file) = &self.inner.options.config.audit.file else {
+        let Some(file) = &self.options.config.audit.file else {
             return;
         };
-        let node = self.inner.options.node_id.0;
+        let node = self.options.node_id.0;
         line.insert("node".to_owned(), json!(node));
         let text = format!("{}\n", Value::Object(line));
         let append = || -> io::Result<()> {
@@ -220,13 +221,13 @@ impl Service {
         if let Some(error) = &failure {
             tracing::error!(error, "cannot write the audit to {}", file.display());
         }
-        *self.inner.audit_failure.lock() = failure;
+        *self.audit_failure.lock() = failure;
     }
 
     /// Down if the file cannot be opened, or if the last line was lost. `None` if there is no audit log.
     pub(crate) fn audit_health(&self) -> Option<ComponentHealth> {
-        let file = self.inner.options.config.audit.file.as_ref()?;
-        let lost_line = self.inner.audit_failure.lock().clone();
+        let file = self.options.config.audit.file.as_ref()?;
+        let lost_line = self.audit_failure.lock().clone();
         let error = check_audit_file(file).err().map(|it| it.to_string());
         let error = error.or(lost_line.map(|it| format!("the last line was not written: {it}")));
         let health = ComponentHealth {
@@ -260,7 +261,7 @@ pub fn check_audit_file(file: &Path) -> io::Result<()> {
 impl BackgroundService {
     /// Writes the event to the audit log, if events of this kind belong in the log.
     pub fn audit(&self, event: &Event) {
-        if self.inner.options.config.audit.file.is_none() {
+        if self.core.options.config.audit.file.is_none() {
             return;
         }
         let event = &*secrets::redact_event(event);

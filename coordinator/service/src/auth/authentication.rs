@@ -22,7 +22,7 @@ use crate::auth::tokens::{
     BOOTSTRAP, READER, admins, hash, is_active, is_built_in_user, looks_like_token, parts,
 };
 use crate::registry::consensus::wait_for_leader;
-use crate::{ErrorCode, Identity, Role, Service, ServiceError};
+use crate::{AuthService, ErrorCode, Identity, Role, ServiceError};
 
 /// Maximum time between two checks of an open stream's credential.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -51,7 +51,7 @@ pub enum Purpose {
     Diagnosis,
 }
 
-impl Service {
+impl AuthService {
     /// Finds the sender of a request. `None` if authentication is off: then everybody may do everything.
     ///
     /// An expired credential is accepted for some more time, but only for calls about statements that were submitted
@@ -73,7 +73,7 @@ impl Service {
         let identity = self
             .check_credentials(credentials, address, purpose)
             .await?;
-        if self.view(|it| it.is_disabled(identity.user.as_str())) {
+        if self.core.view(|it| it.is_disabled(identity.user.as_str())) {
             return Err(ServiceError::disabled(identity.user.as_str()));
         }
         if let Some((name, _)) = login {
@@ -81,7 +81,7 @@ impl Service {
         }
         // The groups of a former password must not be recorded as seen now.
         if !identity.has_former_password() {
-            self.inner.recent_uses.note(&identity);
+            self.recent_uses.note(&identity);
         }
         Ok(Some(identity))
     }
@@ -111,14 +111,14 @@ impl Service {
                 )
             });
         };
-        if purpose == Purpose::Work && self.leader().is_none() {
+        if purpose == Purpose::Work && self.core.leader().is_none() {
             return Err(ServiceError::no_leader(false));
         }
-        let bootstrap = self.inner.options.config.security.bootstrap_token.as_ref();
+        let bootstrap = self.core.options.config.security.bootstrap_token.as_ref();
         let is_bootstrap = bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token));
         if is_bootstrap {
             // A new cluster is ready a moment before its leader has committed this token.
-            let until = Instant::now() + self.inner.options.leader_wait;
+            let until = Instant::now() + self.core.options.leader_wait;
             wait_for_leader(until, || self.has_had_admin()).await?;
         }
         if accepts(Authentication::Token)
@@ -127,11 +127,7 @@ impl Service {
             return Ok(identity);
         }
         if accepts(Authentication::Jwt)
-            && let Some(claims) = self
-                .inner
-                .provider
-                .accept(token, credentials.resource)
-                .await
+            && let Some(claims) = self.provider.accept(token, credentials.resource).await
             && let Some(identity) = self.external_identity(
                 GroupSource::IdentityProvider,
                 claims,
@@ -145,7 +141,7 @@ impl Service {
         let is_token = looks_like_token(token) || jsonwebtoken::decode_header(token).is_ok();
         let Some((name, password)) = login.as_ref().filter(|_| !is_token && !is_bootstrap) else {
             // This node may only be behind. The client should try another one.
-            if self.leader().is_none() {
+            if self.core.leader().is_none() {
                 let message = "this node knows no leader, and its own copy of the registry does not accept the token";
                 return Err(ServiceError::new(ErrorCode::NoLeader, message));
             }
@@ -157,7 +153,7 @@ impl Service {
             ));
         }
         let address = address.map(|address| address.ip());
-        let login = self.inner.passwords.accept(name, password, address).await?;
+        let login = self.passwords.accept(name, password, address).await?;
         let identity = login.and_then(|login| self.identity_of_login(login));
         identity.ok_or_else(|| refused("the name or the password is wrong"))
     }
@@ -168,7 +164,7 @@ impl Service {
         let credential = hash(&format!("ldap {}", login.user));
         let replaced_at_ms = login.ended_since.map(|since| {
             let since_ms = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
-            self.now_ms().saturating_sub(since_ms).max(1)
+            self.core.now_ms().saturating_sub(since_ms).max(1)
         });
         let claims = Claims {
             user: login.user,
@@ -202,12 +198,12 @@ impl Service {
         } else {
             identity.ends_at_ms
         };
-        let mut tokens = self.inner.waiters.tokens();
+        let mut tokens = self.core.waiters.tokens();
         loop {
             if let Some(error) = self.revocation(identity) {
                 return error;
             }
-            let left_ms = ends_at_ms.saturating_sub(self.now_ms());
+            let left_ms = ends_at_ms.saturating_sub(self.core.now_ms());
             if left_ms == 0 {
                 return refused("the credential has expired");
             }
@@ -226,7 +222,7 @@ impl Service {
             return Some(error);
         }
         let user = identity.user.as_str();
-        self.view(|registry| {
+        self.core.view(|registry| {
             if registry.is_disabled(user) {
                 return Some(ServiceError::disabled(user));
             }
@@ -275,7 +271,9 @@ impl Service {
     /// Whether the statement was submitted with the caller's credential.
     pub fn has_submitted(&self, identity: Option<&Identity>, job: JobId) -> bool {
         let is_same = |it: &Identity| {
-            let credential = self.view(|registry| Some(registry.statement(job)?.credential));
+            let credential = self
+                .core
+                .view(|registry| Some(registry.statement(job)?.credential));
             credential == Some(it.credential)
         };
         identity.is_some_and(is_same)
@@ -284,13 +282,15 @@ impl Service {
     /// Whether the batch was submitted with this credential.
     pub fn has_submitted_batch(&self, identity: Option<&Identity>, id: BatchId) -> bool {
         let credential = identity.map(|identity| identity.credential);
-        let batch = self.view(|registry| registry.batch(id).map(|batch| batch.credential));
+        let batch = self
+            .core
+            .view(|registry| registry.batch(id).map(|batch| batch.credential));
         credential.is_some() && batch == credential
     }
 
     /// The methods of authentication that this node accepts.
     pub(crate) fn authentication_methods(&self) -> &[Authentication] {
-        let methods = &self.inner.options.config.security.authentication;
+        let methods = &self.core.options.config.security.authentication;
         methods.as_deref().unwrap_or(&[Authentication::Token])
     }
 
@@ -299,7 +299,7 @@ impl Service {
     /// Without the setting `security.authentication`, a node that listens only on loopback addresses requires no
     /// authentication.
     pub fn requires_authentication(&self) -> bool {
-        let config = &self.inner.options.config;
+        let config = &self.core.options.config;
         match &config.security.authentication {
             Some(methods) => !methods.is_empty(),
             None => !config.listens_on_loopback(),
@@ -308,12 +308,12 @@ impl Service {
 
     /// Whether an administrator's token exists or has ever existed.
     pub(crate) fn has_had_admin(&self) -> bool {
-        self.view(|registry| admins(registry).next().is_some())
+        self.core.view(|registry| admins(registry).next().is_some())
     }
 
     /// Returns the user of a token that Libra issued; `None` if the token is not valid.
     fn identity_of_token(&self, token: &str) -> Option<Identity> {
-        let (record, groups) = self.view(|registry| {
+        let (record, groups) = self.core.view(|registry| {
             record_of(registry, token).map(|it| (it.clone(), registry.groups_of_token(it)))
         })?;
         let external = record.external_groups();
@@ -353,8 +353,9 @@ impl Service {
         leeway_ms: u64,
     ) -> Option<Identity> {
         let external = Some(ExternalGroups::new(source, &claims.groups));
-        let groups =
-            self.view(|it| sorted_names(claims.groups.iter().chain(it.own_groups(&claims.user))));
+        let groups = self
+            .core
+            .view(|it| sorted_names(claims.groups.iter().chain(it.own_groups(&claims.user))));
         let identity = self.identity(Claims { groups, ..claims }, hash, leeway_ms)?;
         Some(Identity {
             external,
@@ -382,11 +383,11 @@ impl Service {
             0 => u64::MAX,
             expires_at_ms => expires_at_ms.saturating_add(more_ms),
         };
-        let grace = self.inner.options.config.security.expired_grace.as_millis();
+        let grace = self.core.options.config.security.expired_grace.as_millis();
         let grace_ms = u64::try_from(grace).unwrap_or(u64::MAX);
         let ends_at_ms = ends_after(leeway_ms);
         let grace_ends_at_ms = ends_after(leeway_ms.max(grace_ms));
-        let now_ms = self.now_ms();
+        let now_ms = self.core.now_ms();
         if grace_ends_at_ms <= now_ms {
             return None;
         }
@@ -412,13 +413,41 @@ impl Service {
     /// Returns the role of a user: the token's role or the role in the configuration file, whichever is higher.
     /// `of_token` is the token's role, and may be empty.
     pub(crate) fn role(&self, of_token: &str, user: &str, groups: &[String]) -> Role {
-        let security = &self.inner.options.config.security;
+        let security = &self.core.options.config.security;
         if of_token == Role::Admin.label() || security.admins.include(user, groups) {
             Role::Admin
         } else if of_token == Role::Viewer.label() || security.viewers.include(user, groups) {
             Role::Viewer
         } else {
             Role::User
+        }
+    }
+
+    /// The user whom somebody means by `name`. LDAP ignores case, and Libra knows its users in lower case. A name keeps
+    /// its capitals only without LDAP, or if a token, a certificate or an identity provider has it in that spelling.
+    pub(crate) fn user_named(&self, name: &str) -> String {
+        let lower = name.to_ascii_lowercase();
+        let has_own_login = |registry: &Registry| {
+            let external = registry.user(name).and_then(|it| it.external.as_ref());
+            external.is_some_and(|it| it.source() != GroupSource::Ldap)
+                || registry.tokens().any(|it| it.user == name)
+        };
+        if lower == name || !self.accepts_passwords() || self.core.view(has_own_login) {
+            return name.to_owned();
+        }
+        lower
+    }
+
+    /// Whether users can still log in with groups of this source.
+    pub(crate) fn is_in_use(&self, source: GroupSource) -> bool {
+        let methods = self.authentication_methods();
+        match source {
+            GroupSource::IdentityProvider => {
+                self.has_sign_on() || methods.contains(&Authentication::Jwt)
+            }
+            GroupSource::Ldap => self.accepts_passwords(),
+            GroupSource::Certificate => methods.contains(&Authentication::Certificate),
+            GroupSource::Unspecified => false,
         }
     }
 }

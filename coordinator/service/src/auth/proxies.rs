@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::auth::ldap::{self, Answer};
 use crate::auth::tokens::{is_active, is_built_in_user};
 use crate::caller::forbidden;
-use crate::{Caller, ErrorCode, Identity, Role, Service, ServiceError};
+use crate::{AuthService, Caller, ErrorCode, Identity, Role, ServiceError};
 
 /// For this long, a failed lookup is also the answer for equal ones, such as those that have waited for it.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl<T: Clone> Cache<T> {
     }
 }
 
-impl Service {
+impl AuthService {
     /// Returns the caller, acting for `user`. With `None`, or with the caller's own name, nothing changes. Without
     /// authentication every name is believed.
     ///
@@ -123,9 +123,9 @@ impl Service {
         {
             return Ok(caller);
         }
-        self.catch_up(&caller).await?;
+        self.core.catch_up(&caller).await?;
         let proxy = caller.user().as_str();
-        let owner = self.view(|registry| match &created {
+        let owner = self.core.view(|registry| match &created {
             Created::Batch(id) => registry
                 .batch(*id)
                 .filter(|it| it.proxy == proxy)?
@@ -182,7 +182,7 @@ impl Service {
         };
         let name = name.trim();
         let is_known = || {
-            self.view(|it| {
+            self.core.view(|it| {
                 it.user(name)
                     .or_else(|| it.user(&name.to_ascii_lowercase()))
                     .is_some()
@@ -200,7 +200,7 @@ impl Service {
     /// The lists of a proxy, which bind an administrator too. `None` for all other accounts, and for viewers.
     fn proxy_of(&self, sender: &Identity) -> Option<&Proxy> {
         let proxy = self
-            .inner
+            .core
             .options
             .config
             .security
@@ -235,6 +235,7 @@ impl Service {
             .groups_in_directory(user, caller.leader_deadline())
             .await?;
         let record = self
+            .core
             .view(|registry| registry.user(user).cloned())
             .unwrap_or_default();
         // Libra cannot ask an identity provider or a certificate, so their groups count as last seen.
@@ -295,7 +296,7 @@ impl Service {
             ..sender.clone()
         };
         if identity.external.is_some() {
-            self.inner.recent_uses.note(&identity);
+            self.recent_uses.note(&identity);
         }
         Ok(identity)
     }
@@ -311,8 +312,8 @@ impl Service {
 
     /// Whether the user has a valid token that an administrator has created.
     fn has_live_token(&self, user: &str) -> bool {
-        let now_ms = self.now_ms();
-        self.view(|registry| {
+        let now_ms = self.core.now_ms();
+        self.core.view(|registry| {
             let mut tokens = registry
                 .tokens()
                 .filter(|it| it.user == user && !it.is_login);
@@ -334,14 +335,14 @@ impl Service {
             return Ok(None);
         }
         let look_up = || async {
-            let config = &self.inner.options.config.security.ldap;
+            let config = &self.core.options.config.security.ldap;
             Ok(match ldap::ask(config, user, None, None).await? {
                 Answer::Groups(groups) => Some(groups),
                 Answer::NoSuchUser | Answer::WrongPassword => None,
             })
         };
         loop {
-            let groups = self.inner.proxy_lookups.groups.get(user, look_up()).await;
+            let groups = self.proxy_lookups.groups.get(user, look_up()).await;
             let is_outage = groups
                 .as_ref()
                 .is_err_and(|it| it.code == ErrorCode::NoIdentityProvider);
@@ -367,11 +368,7 @@ impl Service {
             let has_address = match host {
                 ProxyHost::Network(network) => network.contains(&address),
                 ProxyHost::Name(name) => {
-                    let found = self
-                        .inner
-                        .proxy_lookups
-                        .addresses
-                        .get(name, addresses_of(name));
+                    let found = self.proxy_lookups.addresses.get(name, addresses_of(name));
                     found.await.is_ok_and(|it| it.contains(&address))
                 }
             };

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::auth::grant_review::{AskedGrant, Principals, Review};
 use crate::caller::forbidden;
-use crate::{BackgroundService, Caller, ErrorCode, READER, Role, Service, ServiceError};
+use crate::{BackgroundService, Caller, ErrorCode, READER, RightsService, Role, ServiceError};
 
 /// The word for all rights on an object.
 pub const ALL: &str = "ALL";
@@ -45,7 +45,7 @@ pub struct ListedGrant {
     pub warning: Option<String>,
 }
 
-/// What a call of [`Service::change_rights`] has done.
+/// What a call of [`RightsService::change_rights`] has done.
 #[derive(Debug, Clone)]
 pub struct GrantOutcome {
     /// False if there was nothing to change.
@@ -90,7 +90,7 @@ pub fn parse_grants(
     asked.collect()
 }
 
-impl Service {
+impl RightsService {
     /// Lists grants. Administrators and viewers see all. Other users see the grants that apply to them, and the grants on
     /// objects for which they have the right `OWN`.
     ///
@@ -107,12 +107,12 @@ impl Service {
         });
         let object = object.transpose()?;
         let user = filter.user.map(|it| it.strip_prefix("user:").unwrap_or(it));
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         if filter.missing {
             self.fetch_missing_rights().await;
         }
         let principals = self.principals();
-        Ok(self.view(|registry| {
+        Ok(self.core.view(|registry| {
             let owned = owned_by(registry, caller);
             let index = LazyCell::new(|| GrantIndex::new(registry));
             let is_visible = |grant: &Grant| {
@@ -166,7 +166,7 @@ impl Service {
             ));
         };
         let object = self.catalog_object(&first.grant).await;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let owners = owners_of(object.as_ref());
         if !grants
             .iter()
@@ -195,7 +195,7 @@ impl Service {
 
     /// Clients for the shared Spark servers that run statements now.
     pub(crate) fn working_servers(&self) -> Vec<Client> {
-        let endpoints = &self.inner.options.endpoints;
+        let endpoints = &self.core.options.endpoints;
         let names = endpoints.names().into_iter();
         let up = names.filter(|name| endpoints.is_up(name) == Some(true));
         let found = up.filter_map(|name| endpoints.find(&name).ok());
@@ -211,7 +211,7 @@ impl Service {
         change: GrantChange,
         object: Option<&CatalogObject>,
     ) -> Result<GrantOutcome, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let principals = self.principals();
         let owners = owners_of(object);
         let asked: Vec<_> = asked
@@ -219,7 +219,7 @@ impl Service {
             .map(|it| self.to_known_spelling(it, &principals))
             .collect();
         let asked = &asked;
-        let reviewed = self.view(|registry| {
+        let reviewed = self.core.view(|registry| {
             let granted = registry.grants().filter(|record| !record.is_missing);
             let review = Review {
                 granted: granted.filter_map(|it| it.grant.as_ref()).collect(),
@@ -243,14 +243,14 @@ impl Service {
         })
     }
 
-    /// The same grant, with its user's name as [`Self::user_named`] spells it. Names of groups stay as they are.
+    /// The same grant, with its user's name as [`crate::AuthService::user_named`] spells it. Names of groups stay as they are.
     fn to_known_spelling(&self, asked: &AskedGrant, principals: &Principals) -> AskedGrant {
         let (mut meant, name) = (asked.clone(), &asked.grant.to);
-        let user = self.user_named(name);
+        let user = self.auth.user_named(name);
         let may_be_group = asked.grant.group().is_some()
             || !asked.names_user && (principals.has_group(name) || principals.has_group(&user));
         // A grant under the other spelling must stay revocable.
-        let is_granted = || self.view(|it| it.has_grant_record(&asked.grant));
+        let is_granted = || self.core.view(|it| it.has_grant_record(&asked.grant));
         if user != *name
             && user != EVERYONE
             && !user.contains(' ')
@@ -264,8 +264,8 @@ impl Service {
 
     /// The users and groups that Libra knows from tokens, logins and its configuration.
     pub(crate) fn principals(&self) -> Principals {
-        let mut principals = Principals::new(self.requires_authentication());
-        let security = &self.inner.options.config.security;
+        let mut principals = Principals::new(self.auth.requires_authentication());
+        let security = &self.core.options.config.security;
         let lists = [&security.admins, &security.viewers].into_iter();
         for members in lists.chain(security.pools.values()) {
             principals.add_groups(&members.groups);
@@ -273,11 +273,11 @@ impl Service {
                 principals.add_user(user, &[], security.admins.users.contains(user));
             }
         }
-        self.view(|registry| {
+        self.core.view(|registry| {
             for token in registry.tokens() {
                 principals.add_groups(&token.groups);
                 if token.revoked_at_ms == 0 {
-                    let role = self.role(&token.role, &token.user, &token.groups);
+                    let role = self.auth.role(&token.role, &token.user, &token.groups);
                     principals.add_user(&token.user, &token.groups, role == Role::Admin);
                 } else {
                     principals.add_user(&token.user, &[], false);
@@ -296,7 +296,7 @@ impl Service {
         if caller.may_administer().is_ok() {
             return true;
         }
-        let is_owned = self.view(|registry| {
+        let is_owned = self.core.view(|registry| {
             let own = owners.iter().filter(|it| it.to == caller.user().as_str());
             own.chain(owned_by(registry, caller))
                 .any(|it| it.applies_to_object(object))
@@ -328,7 +328,7 @@ impl Service {
     }
 
     async fn commit_statement(&self, request: &GrantRequest) -> Result<GrantOutcome, ServiceError> {
-        let caller = self.caller(Instant::now());
+        let caller = self.core.caller(Instant::now());
         let caller = caller.with_unchecked_name(request.user.parse().ok());
         let change = match request.revoke {
             true => GrantChange::Revoke,
@@ -363,14 +363,14 @@ impl Service {
     }
 
     async fn record_missing(&self, reported: &[GrantMessage]) {
-        let missing: Vec<Grant> = self.view(|registry| {
+        let missing: Vec<Grant> = self.core.view(|registry| {
             let grants = reported.iter().filter_map(GrantMessage::to_grant);
             // A request that does not come from Libra has no user.
             let grants = grants.filter(|grant| !grant.to.is_empty() && !is_too_long(grant));
             grants.filter(|it| !registry.has_grant_record(it)).collect()
         });
         if !missing.is_empty() {
-            let caller = self.caller(Instant::now());
+            let caller = self.core.caller(Instant::now());
             // After an error, the next statement that lacks these rights reports them again.
             let _ = self
                 .propose_grants(&caller, missing, GrantChange::Report)
@@ -393,6 +393,7 @@ impl Service {
             change: change.into(),
         };
         let applied = self
+            .core
             .propose(caller, command::Kind::ChangeGrants(change))
             .await?;
         Ok(matches!(applied, applied::Result::Done(done) if done.changed))
@@ -400,8 +401,10 @@ impl Service {
 
     /// What a user may do in Spark, with the external groups as last seen.
     pub(crate) fn access_of(&self, user: &str) -> StatementAccess {
-        let admins = &self.inner.options.config.security.admins;
-        let known = self.view(|registry| registry.user(user).map(|it| it.access(admins)));
+        let admins = &self.core.options.config.security.admins;
+        let known = self
+            .core
+            .view(|registry| registry.user(user).map(|it| it.access(admins)));
         known.unwrap_or_else(|| StatementAccess {
             is_admin: admins.include(user, &[]),
             ..StatementAccess::default()
@@ -419,7 +422,8 @@ impl Service {
         let (user, groups) = (identity.user.as_str(), &identity.groups);
         StatementAccess {
             groups: groups.clone(),
-            is_admin: identity.role == Role::Admin || self.role("", user, groups) == Role::Admin,
+            is_admin: identity.role == Role::Admin
+                || self.auth.role("", user, groups) == Role::Admin,
             is_reader: identity.is_reader,
             runs_again: false,
         }
@@ -442,14 +446,14 @@ impl Service {
             return Err(forbidden(message));
         }
         // A right that was revoked on another node must not count here.
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let needed = Grant {
             right: Right::Code.into(),
             kind: ObjectKind::Code.into(),
             name: Vec::new(),
             to: user.to_string(),
         };
-        let (mode, is_allowed) = self.view(|registry| {
+        let (mode, is_allowed) = self.core.view(|registry| {
             let is_allowed =
                 access.is_admin || GrantIndex::new(registry).covers(&needed, &access.groups);
             (rights_mode(registry), is_allowed)
@@ -462,6 +466,7 @@ impl Service {
             let _ = self.report_missing(caller, needed).await;
         }
         if let Some(reason) = self
+            .core
             .config()
             .batch_launch()
             .as_ref()
@@ -483,7 +488,10 @@ impl Service {
 
     /// Records a right that somebody lacks.
     async fn report_missing(&self, caller: &Caller, needed: Grant) -> Result<(), ServiceError> {
-        if self.view(|registry| registry.has_grant_record(&needed)) {
+        if self
+            .core
+            .view(|registry| registry.has_grant_record(&needed))
+        {
             return Ok(());
         }
         let reporting = self.propose_grants(caller, vec![needed], GrantChange::Report);
@@ -497,7 +505,8 @@ impl Service {
     }
 
     pub(crate) fn rights_are_on(&self) -> bool {
-        self.view(|registry| rights_mode(registry) == RightsMode::On)
+        self.core
+            .view(|registry| rights_mode(registry) == RightsMode::On)
     }
 }
 
@@ -505,7 +514,7 @@ impl BackgroundService {
     /// Commits a `GRANT` or `REVOKE` statement, and returns the answer for it. Spark has checked that its user may do
     /// this.
     pub async fn commit_grant_request(&self, request: &GrantRequest) -> GrantAnswer {
-        match self.commit_statement(request).await {
+        match self.rights.commit_statement(request).await {
             Ok(outcome) => GrantAnswer {
                 warnings: outcome.warnings,
                 ..GrantAnswer::default()
@@ -521,8 +530,8 @@ impl BackgroundService {
     /// Records the rights that statements have lacked, as far as Spark has reported them.
     pub async fn record_missing_rights(&self) {
         if self.view(rights_mode) != RightsMode::Off {
-            let reported = self.inner.spark_operations.missing_rights();
-            self.record_missing(&reported).await;
+            let reported = self.servers.spark_operations.missing_rights();
+            self.rights.record_missing(&reported).await;
         }
     }
 }

@@ -15,7 +15,7 @@ use libra_config::Config;
 use libra_proto::types::{UserName, admin_reserve, user_share};
 use parking_lot::Mutex;
 
-use crate::{ErrorCode, Identity, Limit, Role, Service, ServiceError};
+use crate::{Core, ErrorCode, Identity, Limit, Role, ServiceError};
 
 /// What all callers hold of each limit. Cheap to clone: all clones share the same state.
 #[derive(Debug, Clone, Default)]
@@ -45,11 +45,11 @@ pub struct Held {
     amount: AtomicU64,
 }
 
-impl Service {
+impl Core {
     /// Returns the sender of a request as a holder of this node's limits.
     pub fn holder(&self, identity: Option<&Identity>) -> Holder {
         Holder {
-            shares: self.inner.shares.clone(),
+            shares: self.shares.clone(),
             config: self.config(),
             user: identity.map(|identity| identity.user.clone()),
             is_admin: identity.is_some_and(|identity| identity.role == Role::Admin),

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use crate::auth::discovery::client;
 use crate::auth::jwt::LEEWAY_SECONDS;
 use crate::auth::tokens::{LOGIN_NAME, hash, is_built_in_user};
-use crate::{Caller, ErrorCode, Identity, NewToken, Service, ServiceError};
+use crate::{AuthService, Caller, ErrorCode, Identity, NewToken, ServiceError};
 
 /// Maximum number of logins per user and day. Every login creates a token, which takes some memory on all nodes.
 const MAX_LOGINS_PER_DAY: usize = 100;
@@ -46,7 +46,7 @@ fn derived(attempt: &str, purpose: &str) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(hash(&format!("{purpose} {attempt}")))
 }
 
-impl Service {
+impl AuthService {
     /// Whether users can log in with a token.
     pub fn accepts_tokens(&self) -> bool {
         let is_token = |method: &_| matches!(method, Authentication::Token | Authentication::Jwt);
@@ -65,7 +65,7 @@ impl Service {
     }
 
     fn login(&self) -> &Login {
-        &self.inner.options.config.security.login
+        &self.core.options.config.security.login
     }
 
     /// Returns the URL at the identity provider where a login starts. After the login, the provider sends the browser
@@ -78,7 +78,7 @@ impl Service {
         attempt: &str,
         redirect_uri: &str,
     ) -> Result<String, ServiceError> {
-        let endpoints = self.inner.provider.discovery.endpoints().await;
+        let endpoints = self.provider.discovery.endpoints().await;
         let endpoint = endpoints.map_err(no_provider)?.authorization_endpoint;
         let verifier = derived(attempt, "verifier");
         let scopes = self.login().scopes.join(" ");
@@ -111,7 +111,7 @@ impl Service {
         redirect_uri: &str,
         response: &AuthorizationResponse,
     ) -> Result<(String, String), ServiceError> {
-        let issuer = &self.inner.options.config.security.jwt.issuer;
+        let issuer = &self.core.options.config.security.jwt.issuer;
         let is_of_issuer = response.iss.as_ref().is_none_or(|iss| iss == issuer);
         if response.state != derived(attempt, "state") || !is_of_issuer {
             return Err(refused(
@@ -120,10 +120,10 @@ impl Service {
         }
         let token = self.redeem(attempt, redirect_uri, &response.code).await?;
         let (client_id, nonce) = (&self.login().client_id, derived(attempt, "nonce"));
-        let provider = &self.inner.provider;
+        let provider = &self.provider;
         let claims = provider.accept_login(&token, client_id, &nonce).await;
         let claims = claims.ok_or_else(|| refused("the ID token is not valid"))?;
-        if claims.expires_at_ms.saturating_add(LEEWAY_SECONDS * 1_000) <= self.now_ms() {
+        if claims.expires_at_ms.saturating_add(LEEWAY_SECONDS * 1_000) <= self.core.now_ms() {
             return Err(refused("the ID token has expired"));
         }
         let user = self.check_user(&claims.user)?;
@@ -174,7 +174,7 @@ impl Service {
         self.check_logins(identity.user.as_str())?;
         let left_ms = match identity.expires_at_ms {
             0 => u64::MAX,
-            end => end.saturating_sub(self.now_ms()).max(1),
+            end => end.saturating_sub(self.core.now_ms()).max(1),
         };
         let external = identity.external.clone().unwrap_or_default();
         let source = external.source();
@@ -195,7 +195,7 @@ impl Service {
         redirect_uri: &str,
         code: &str,
     ) -> Result<String, ServiceError> {
-        let endpoints = self.inner.provider.discovery.endpoints().await;
+        let endpoints = self.provider.discovery.endpoints().await;
         let url = endpoints.map_err(no_provider)?.token_endpoint;
         let Login {
             client_id,
@@ -248,7 +248,7 @@ impl Service {
     }
 
     fn check_logins(&self, user: &str) -> Result<(), ServiceError> {
-        let logins = self.view(|registry| {
+        let logins = self.core.view(|registry| {
             let tokens = registry.tokens();
             tokens.filter(|it| it.is_login && it.user == user).count()
         });
@@ -265,7 +265,10 @@ impl Service {
     /// When there is no leader.
     pub async fn log_out(&self, caller: &Caller) -> Result<(), ServiceError> {
         let id = caller.identity().map(|it| it.token_id.clone());
-        let is_login = |id: &String| self.view(|it| it.token(id).is_some_and(|it| it.is_login));
+        let is_login = |id: &String| {
+            self.core
+                .view(|it| it.token(id).is_some_and(|it| it.is_login))
+        };
         if let Some(id) = id.filter(is_login) {
             let revoke = command::Kind::RevokeToken(RevokeToken {
                 id,
@@ -273,7 +276,7 @@ impl Service {
                 // Statements continue after the logout.
                 cancels_statements: false,
             });
-            self.propose(caller, revoke).await?;
+            self.core.propose(caller, revoke).await?;
         }
         Ok(())
     }

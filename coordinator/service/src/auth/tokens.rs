@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use libra_config::Authentication;
-use libra_proto::admin::{RevokeTokenResponse, Token};
-use libra_proto::registry::{GroupSource, Members, PutToken, RevokeToken, TokenRecord, command};
+use libra_proto::admin::Token;
+use libra_proto::registry::{GroupSource, PutToken, TokenRecord, command};
 use libra_proto::types::UserName;
 use libra_raft::registry::Registry;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use crate::{Allowed, Caller, ErrorCode, FieldError, Role, Service, ServiceError};
+use crate::{Allowed, AuthService, Caller, FieldError, Role, ServiceError};
 
 /// The role of a token that only allows to read tables.
 pub const READER: &str = "reader";
@@ -43,27 +42,7 @@ pub struct NewToken {
     pub lifetime: Option<Duration>,
 }
 
-impl Service {
-    /// Creates a token. Returns the token, which cannot be shown again, and its record.
-    ///
-    /// # Errors
-    /// When a value is not allowed, the user is disabled, the caller is no admin, or there is no leader.
-    pub async fn create_token(
-        &self,
-        caller: &Caller,
-        new: NewToken,
-    ) -> Result<(String, Token), ServiceError> {
-        caller.may_administer()?;
-        let new = NewToken {
-            user: self.user_named(&new.user),
-            ..new
-        };
-        let (secret, record) = self.make_token(caller, new, None).await?;
-        self.inner.registry.handle.wait_applied_by_all().await;
-        let now_ms = self.now_ms();
-        Ok((secret, self.view(|it| describe_token(it, &record, now_ms))))
-    }
-
+impl AuthService {
     /// Creates a token. Returns the token and its record. `login` is set if the token belongs to a login with a
     /// browser. Then the groups stay with the token.
     pub(crate) async fn make_token(
@@ -80,7 +59,7 @@ impl Service {
             role: new.role,
             expires_at_ms: match u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX) {
                 0 => 0,
-                millis => self.now_ms().saturating_add(millis),
+                millis => self.core.now_ms().saturating_add(millis),
             },
             created_by: caller.user.to_string(),
             name: new.name,
@@ -93,92 +72,13 @@ impl Service {
             token: Some(record.clone()),
             first_admin: false,
         };
-        self.propose(caller, command::Kind::PutToken(put)).await?;
-        let record = self.view(|registry| registry.token(&record.id).cloned());
-        Ok((token, record.unwrap_or_default()))
-    }
-
-    /// Returns all tokens without their secrets, sorted by user and age.
-    ///
-    /// # Errors
-    /// When the caller is no admin, or there is no leader.
-    pub async fn tokens(&self, caller: &Caller) -> Result<Vec<Token>, ServiceError> {
-        caller.may_administer()?;
-        self.catch_up(caller).await?;
-        let now_ms = self.now_ms();
-        let mut tokens: Vec<_> = self.view(|it| {
-            it.tokens()
-                .map(|token| describe_token(it, token, now_ms))
-                .collect()
-        });
-        tokens.sort_by(|a, b| (&a.user, a.created_at_ms).cmp(&(&b.user, b.created_at_ms)));
-        Ok(tokens)
-    }
-
-    /// Revokes a token, and cancels the statements that were submitted with it. The response says whether the token was
-    /// active before. Afterwards no node accepts it.
-    ///
-    /// # Errors
-    /// When there is no such token, it is the last one for administrators, the caller is no admin, or there is no
-    /// leader.
-    pub async fn revoke_token(
-        &self,
-        caller: &Caller,
-        id: &str,
-    ) -> Result<RevokeTokenResponse, ServiceError> {
-        caller.may_administer()?;
-        self.catch_up(caller).await?;
-        let revoke = RevokeToken {
-            id: id.to_owned(),
-            while_valid: self.other_admins(id)?,
-            cancels_statements: true,
-        };
-        let user = self.view(|registry| registry.token(id).map(|it| it.user.clone()));
-        let admins = self.admins_among(user.as_slice());
-        let changed = self
-            .change_on_all_nodes(caller, command::Kind::RevokeToken(revoke))
+        self.core
+            .propose(caller, command::Kind::PutToken(put))
             .await?;
-        let warnings = self.warnings_about_former_admins(&admins);
-        Ok(RevokeTokenResponse { changed, warnings })
-    }
-
-    /// Returns the ids of all valid tokens of administrators except `id`. The command that revokes `id` contains this
-    /// list: the registry refuses the command if no token in the list is valid any more. Empty if the token `id` can
-    /// be revoked in any case.
-    ///
-    /// # Errors
-    /// When no administrator could log in without the token `id`.
-    fn other_admins(&self, id: &str) -> Result<Vec<String>, ServiceError> {
-        let security = &self.inner.options.config.security;
-        let is_external =
-            |method: &_| matches!(method, Authentication::Jwt | Authentication::Certificate);
-        let has_other_way = security.admins != Members::default()
-            && (self.has_sign_on() || self.authentication_methods().iter().any(is_external));
-        if has_other_way || !self.requires_authentication() {
-            return Ok(Vec::new());
-        }
-        let now_ms = self.now_ms();
-        let all: Vec<_> = self.view(|registry| {
-            let valid = registry.tokens().filter(|it| {
-                is_active(registry, it) && !it.has_ended(now_ms) && !registry.is_disabled(&it.user)
-            });
-            let admins = valid.filter(|token| {
-                let by_user = token.role != READER
-                    && !is_built_in_user(&token.user)
-                    && self.role("", &token.user, &registry.groups_of_token(token)) == Role::Admin;
-                by_user || token.role == Role::Admin.label()
-            });
-            admins.map(|token| token.id.clone()).collect()
-        });
-        if !all.iter().any(|it| it == id) {
-            return Ok(Vec::new());
-        }
-        let others: Vec<_> = all.into_iter().filter(|it| it != id).collect();
-        if others.is_empty() {
-            let message = format!("without the token `{id}` nobody could administer the cluster");
-            return Err(ServiceError::new(ErrorCode::LastAdmin, message));
-        }
-        Ok(others)
+        let record = self
+            .core
+            .view(|registry| registry.token(&record.id).cloned());
+        Ok((token, record.unwrap_or_default()))
     }
 }
 

@@ -21,7 +21,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::rejection::refused;
-use crate::{BackgroundService, Caller, Service, ServiceError, batch_submit};
+use crate::{BackgroundService, BatchService, Caller, ServiceError, batch_submit};
 
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the program must stop.
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
@@ -38,7 +38,7 @@ const MAX_LOCKS: usize = 1_000;
 /// Maximum size of each name in a report of locks, in bytes. The plug-in's `ClusterLock` has the same limit.
 const MAX_NAME_BYTES: usize = 8 << 10;
 
-impl Service {
+impl BatchService {
     /// Commits the locks that the program of a batch reports. A program can outlive its driver, and so its batch.
     ///
     /// # Errors
@@ -50,12 +50,15 @@ impl Service {
         secret: &str,
         report: &LockReport,
     ) -> Result<LockAnswer, ServiceError> {
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         // Hashes are compared, so that the time of the comparison tells nothing about the secret.
         let has_secret = |it: &Arc<BatchRecord>| {
             it.driver.is_some() && Sha256::digest(program_secret(it)) == Sha256::digest(secret)
         };
-        if !self.view(|registry| registry.batch(id).is_some_and(has_secret)) {
+        if !self
+            .core
+            .view(|registry| registry.batch(id).is_some_and(has_secret))
+        {
             return Err(ServiceError::unknown_batch(id).hidden());
         }
         check_size(report)?;
@@ -65,8 +68,8 @@ impl Service {
             server: id.to_string(),
             ..LockOwner::default()
         };
-        let mut answer = self.sync_locks(caller, owner, report).await?;
-        answer.coordinators = self.rest_urls(self.leader_id());
+        let mut answer = self.servers.sync_locks(caller, owner, report).await?;
+        answer.coordinators = self.servers.rest_urls(self.leader_id());
         Ok(answer)
     }
 
@@ -82,9 +85,9 @@ impl Service {
         secret: &str,
         report: BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         let secret_hash = Sha256::digest(secret).to_vec();
-        let Some(batch) = self.view(|registry| registry.batch(id).cloned()) else {
+        let Some(batch) = self.core.view(|registry| registry.batch(id).cloned()) else {
             return Ok(self.unwanted());
         };
         let is_admitted = has_driver(&batch, &report.driver, &secret_hash);
@@ -99,7 +102,7 @@ impl Service {
                 let until = Instant::now() + MAX_RESPONSE_DELAY;
                 let batch = self.note_report(caller, &batch, &report).await?;
                 self.until_stopped(id, until).await;
-                let latest = self.view(|registry| registry.batch(id).cloned());
+                let latest = self.core.view(|registry| registry.batch(id).cloned());
                 let latest = latest.unwrap_or(batch);
                 if latest.state() == BatchState::Running {
                     Ok(self.response_to(&latest))
@@ -117,12 +120,12 @@ impl Service {
     /// Notes that the admitted driver of a running batch has sent a report now. Do not call this function for anyone
     /// else's report: a batch must end if its own driver is silent.
     fn note_time_of_report(&self, id: BatchId) {
-        let mut reports = self.inner.batch_reports.lock();
+        let mut reports = self.batch_reports.lock();
         if reports.insert(id, Instant::now()).is_some() {
             return;
         }
         // Batches also end on other nodes, so this node removes the times of ended batches here.
-        self.view(|registry| {
+        self.core.view(|registry| {
             reports.retain(|id, _| {
                 let batch = registry.batch(*id);
                 batch.is_some_and(|batch| !batch.state().has_ended())
@@ -143,7 +146,7 @@ impl Service {
             process_id: report.driver.clone(),
             secret_hash: secret_hash.clone(),
         });
-        let batch = match self.try_propose(caller, admit).await? {
+        let batch = match self.core.try_propose(caller, admit).await? {
             Ok(applied::Result::Batch(batch)) => batch,
             Ok(_) => return Err(ServiceError::internal("the registry returned no batch")),
             Err(_) => return Ok(self.unwanted()),
@@ -157,13 +160,13 @@ impl Service {
             return self.refuse_other_protocol(caller, id, report).await;
         }
         self.note_time_of_report(id);
-        let config = self.config();
+        let config = self.core.config();
         let launch = config.batch_launch().unwrap_or_default();
         let mut submit = batch_submit(&config, &launch, &batch);
-        if let Some(registry_id) = self.view(|it| it.registry_id().map(str::to_owned)) {
+        if let Some(registry_id) = self.core.view(|it| it.registry_id().map(str::to_owned)) {
             let (secret, urls) = (
                 program_secret(&batch),
-                self.rest_urls(self.leader_id()).join(","),
+                self.servers.rest_urls(self.leader_id()).join(","),
             );
             let value = format!("{registry_id} /spark/batches/{id}/locks {secret} {urls}");
             submit.environment.insert(LOCKS_VARIABLE.to_owned(), value);
@@ -199,7 +202,9 @@ impl Service {
             error: Some(ErrorClass::ProgramFailed.error(message)),
             ..EndBatch::default()
         };
-        self.propose(caller, command::Kind::EndBatch(end)).await?;
+        self.core
+            .propose(caller, command::Kind::EndBatch(end))
+            .await?;
         Ok(self.unwanted())
     }
 
@@ -218,7 +223,9 @@ impl Service {
             ..known.clone()
         };
         let holders = batch.log.clone().unwrap_or_default().holders;
-        let wanted = self.view(|registry| registry.log_nodes_for(&holders, id.0));
+        let wanted = self
+            .core
+            .view(|registry| registry.log_nodes_for(&holders, id.0));
         let present: Vec<u64> = holders.iter().map(|it| it.node_id).collect();
         let has_new_node = wanted.iter().any(|node| !present.contains(node));
         let usage = report.usage.map(Into::into).or(batch.usage);
@@ -235,11 +242,11 @@ impl Service {
             reads: if has_new_tables { reads } else { Vec::new() },
             writes: if has_new_tables { writes } else { Vec::new() },
         });
-        match self.try_propose(caller, update).await? {
+        match self.core.try_propose(caller, update).await? {
             // The registry refuses the change if the batch has ended in the meantime.
             Ok(_) | Err(_) => {}
         }
-        let latest = self.view(|registry| registry.batch(id).cloned());
+        let latest = self.core.view(|registry| registry.batch(id).cloned());
         Ok(latest.unwrap_or_else(|| Arc::clone(batch)))
     }
 
@@ -279,9 +286,9 @@ impl Service {
             log_nodes,
             usage: report.usage.map(Into::into),
         });
-        match self.try_propose(caller, end).await? {
+        match self.core.try_propose(caller, end).await? {
             Ok(_) => {
-                self.inner.batch_reports.lock().remove(&id);
+                self.batch_reports.lock().remove(&id);
                 Ok(self.unwanted())
             }
             Err(rejection) => match rejection.code() {
@@ -293,12 +300,15 @@ impl Service {
 
     /// Waits until the program must stop, or until `until`.
     async fn until_stopped(&self, id: BatchId, until: Instant) {
-        let mut waiter = self.inner.waiters.batch_waiter(id);
+        let mut waiter = self.core.waiters.batch_waiter(id);
         let goes_on = |batch: &BatchRecord| batch.state() == BatchState::Running && !stops(batch);
-        while self.view(|it| it.batch(id).is_some_and(|it| goes_on(it))) {
+        while self
+            .core
+            .view(|it| it.batch(id).is_some_and(|it| goes_on(it)))
+        {
             let changed = tokio::select! {
                 changed = timeout_at(until, waiter.changed()) => changed,
-                () = self.drained() => return,
+                () = self.core.drained() => return,
             };
             if !matches!(changed, Ok(Ok(()))) {
                 return;
@@ -309,7 +319,7 @@ impl Service {
     /// The response to a driver that must end, or has ended.
     fn unwanted(&self) -> BatchDriverResponse {
         BatchDriverResponse {
-            coordinators: self.rest_urls(self.leader_id()),
+            coordinators: self.servers.rest_urls(self.leader_id()),
             ..BatchDriverResponse::default()
         }
     }
@@ -317,27 +327,27 @@ impl Service {
     /// The response to the admitted driver of a running batch.
     fn response_to(&self, batch: &BatchRecord) -> BatchDriverResponse {
         let holders = batch.log.as_ref().map(|log| log.holders.as_slice());
-        let log_nodes = self.view(|registry| {
+        let log_nodes = self.core.view(|registry| {
             let reachable = holders.unwrap_or_default().iter();
             let reachable = reachable.filter(|holder| registry.is_reachable(holder));
             reachable.map(|holder| holder.node_id).collect::<Vec<_>>()
         });
         let log_nodes = log_nodes.into_iter().filter_map(|id| {
-            let url = self.rest_url(NodeId(id))?;
+            let url = self.servers.rest_url(NodeId(id))?;
             Some(LogNode { id, url })
         });
         BatchDriverResponse {
             wanted: true,
             stop: stops(batch),
-            coordinators: self.rest_urls(self.leader_id()),
+            coordinators: self.servers.rest_urls(self.leader_id()),
             log_nodes: log_nodes.collect(),
-            max_log_bytes: self.config().batches.log_bytes,
+            max_log_bytes: self.core.config().batches.log_bytes,
             submit: None,
         }
     }
 
     fn leader_id(&self) -> u64 {
-        let leader = self.inner.registry.handle.leader();
+        let leader = self.core.registry.handle.leader();
         leader.map_or(0, |leader| leader.0)
     }
 
@@ -353,14 +363,14 @@ impl Service {
     ) -> Result<Arc<BatchRecord>, ServiceError> {
         let secret_hash = Sha256::digest(secret).to_vec();
         let known = || {
-            let known = self.view(|registry| registry.batch(id).cloned());
+            let known = self.core.view(|registry| registry.batch(id).cloned());
             known.filter(|it| it.driver.is_some() && secret_of(it) == secret_hash)
         };
         if let Some(batch) = known() {
             return Ok(batch);
         }
         // This node may not have applied the driver's admission yet.
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         known().ok_or_else(|| ServiceError::unknown_batch(id).hidden())
     }
 }
@@ -368,7 +378,7 @@ impl Service {
 impl BackgroundService {
     /// Returns when the batch's driver last sent a report to this node; `None` if it has sent none.
     pub fn last_batch_report(&self, id: BatchId) -> Option<Instant> {
-        self.inner.batch_reports.lock().get(&id).copied()
+        self.batches.batch_reports.lock().get(&id).copied()
     }
 }
 

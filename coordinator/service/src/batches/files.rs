@@ -3,6 +3,8 @@
 //! **Invariant:** when an upload is acknowledged, its content is on as many nodes as results are, or on all that answer. A
 //! file that exceeds the limit is copied nowhere.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use libra_api::StoredFile;
@@ -12,7 +14,7 @@ use libra_storage::files::{BatchFileError, BatchFileKey, Upload};
 
 use super::logs::{LogStream, unreadable};
 use crate::error::rejection::refused;
-use crate::{Caller, ErrorCode, Held, Limit, Service, ServiceError};
+use crate::{BatchService, Caller, ErrorCode, Held, Limit, ServiceError};
 
 /// Number of bytes that arrive between two checks of the limit. Other uploads can use up the free space meanwhile.
 const CHECK_INTERVAL_BYTES: u64 = 16 << 20;
@@ -31,7 +33,7 @@ pub struct NewFile {
     arrived: Held,
 }
 
-impl Service {
+impl BatchService {
     /// Starts to store a file for the caller's batches. `length` is the file's length, if known.
     ///
     /// # Errors
@@ -42,12 +44,12 @@ impl Service {
         name: FileName,
         length: Option<u64>,
     ) -> Result<NewFile, ServiceError> {
-        self.may_run_programs(caller).await?;
+        self.rights.may_run_programs(caller).await?;
         let checked_length = length.unwrap_or_default();
         self.check_upload(caller, &name, checked_length, Vec::new())?;
         // A user's share applies only to stored files. An unfinished upload may take all the free space.
-        let arrived = self.holder(None).hold(Limit::UploadedBytes, 0)?;
-        let upload = self.inner.results.batch_files().upload().await;
+        let arrived = self.core.holder(None).hold(Limit::UploadedBytes, 0)?;
+        let upload = self.core.results.batch_files().upload().await;
         let upload = upload.map_err(|error| unreadable(format!("`{name}`"), &error))?;
         Ok(NewFile {
             name,
@@ -85,7 +87,7 @@ impl Service {
         length: u64,
         sha256: Vec<u8>,
     ) -> Result<(), ServiceError> {
-        let limit = self.config().batches.upload_bytes;
+        let limit = self.core.config().batches.upload_bytes;
         if length > limit {
             let message =
                 format!("the file has more than {limit} bytes (libra.batches.upload-bytes)");
@@ -97,7 +99,9 @@ impl Service {
             length,
         };
         let (user, may_use_reserve) = (caller.user().as_str(), caller.may_use_reserve());
-        let checked = self.view(|registry| registry.check_upload(user, &file, may_use_reserve));
+        let checked = self
+            .core
+            .view(|registry| registry.check_upload(user, &file, may_use_reserve));
         checked.map_err(|rejection| refused(&rejection))
     }
 
@@ -122,10 +126,10 @@ impl Service {
             self.remove_unneeded(&key).await;
             return Err(error);
         }
-        let wanted = self.view(|registry| registry.wanted_replicas());
-        let files = self.inner.results.batch_files();
+        let wanted = self.core.view(|registry| registry.wanted_replicas());
+        let files = self.core.results.batch_files();
         let copies = files.spread(&key, length, wanted.saturating_sub(1)).await;
-        let this_node = self.inner.options.node_id;
+        let this_node = self.core.options.node_id;
         let nodes = std::iter::once(this_node).chain(copies);
         let file = registry::StoredFile {
             name: name.to_string(),
@@ -138,8 +142,8 @@ impl Service {
             nodes: nodes.map(|node| node.0).collect(),
         });
         // The upload may have taken longer than the caller's deadline for the leader.
-        let proposing = self.with_new_deadline(caller);
-        if let Err(rejection) = self.try_propose(&proposing, put).await? {
+        let proposing = self.core.with_new_deadline(caller);
+        if let Err(rejection) = self.core.try_propose(&proposing, put).await? {
             self.remove_unneeded(&key).await;
             return Err(refused(&rejection));
         }
@@ -159,8 +163,10 @@ impl Service {
         let BatchFileKey::Content(sha256) = key else {
             return;
         };
-        if self.view(|registry| registry.content(sha256).is_none())
-            && let Err(error) = self.inner.results.batch_files().remove(key).await
+        if self
+            .core
+            .view(|registry| registry.content(sha256).is_none())
+            && let Err(error) = self.core.results.batch_files().remove(key).await
         {
             tracing::warn!(%error, file = %key, "the content of a refused upload is not removed yet");
         }
@@ -171,7 +177,7 @@ impl Service {
     /// # Errors
     /// When the batch has no driver with this secret or no such file, or no node that has the file answers.
     pub async fn batch_file(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
         id: BatchId,
         secret: &str,
@@ -209,10 +215,10 @@ impl Service {
         at: u64,
         what: String,
     ) -> Result<Bytes, ServiceError> {
-        let content = self.view(|registry| registry.content(sha256).cloned());
+        let content = self.core.view(|registry| registry.content(sha256).cloned());
         let holders = content.map(|content| content.holders).unwrap_or_default();
         let key = BatchFileKey::Content(sha256.to_vec());
-        let files = self.inner.results.batch_files();
+        let files = self.core.results.batch_files();
         match files.read(&key, &holders, at).await {
             Ok(data) if !data.is_empty() => Ok(data),
             Ok(_) => {

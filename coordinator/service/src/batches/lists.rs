@@ -9,7 +9,7 @@ use libra_proto::registry::{self, BatchRecord};
 use libra_proto::types::BatchId;
 use libra_storage::history::BatchSearch;
 
-use crate::{Caller, Service, ServiceError, StatementFilter};
+use crate::{BatchService, Caller, ServiceError, StatementFilter};
 
 /// Which batches to list.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -22,7 +22,7 @@ pub struct BatchFilter {
     pub as_statement: Option<StatementFilter>,
 }
 
-impl Service {
+impl BatchService {
     /// Returns a page of the batches that match the filter, newest first. `after` is the last batch of the previous
     /// page (`None` = first page), so only older batches are returned. `limit` must be at least 1.
     ///
@@ -35,7 +35,7 @@ impl Service {
         after: Option<BatchId>,
         limit: usize,
     ) -> Result<BatchList, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let before = after.unwrap_or(BatchId(u64::MAX));
         let wanted = limit.saturating_add(1);
         let search = BatchSearch {
@@ -45,9 +45,9 @@ impl Service {
             numbers: 0..before.0,
             name: filter.name.clone(),
             as_statement: filter.as_statement.clone(),
-            now_ms: self.now_ms(),
+            now_ms: self.core.now_ms(),
         };
-        let mut found: BTreeMap<u64, Arc<BatchRecord>> = self.view(|registry| {
+        let mut found: BTreeMap<u64, Arc<BatchRecord>> = self.core.view(|registry| {
             let recent = registry.batches_before(before);
             let recent = recent.filter(|it| caller.sees(&it.user) && search.matches(it));
             recent
@@ -64,7 +64,7 @@ impl Service {
                 user: owner.or_else(|| filter.user.clone()),
                 ..search
             };
-            let past = self.inner.registry.history.find_batches(search, wanted);
+            let past = self.core.registry.history.find_batches(search, wanted);
             for batch in past.await.map_err(ServiceError::internal)? {
                 found.entry(batch.batch).or_insert_with(|| Arc::new(batch));
             }
@@ -117,10 +117,10 @@ impl Service {
         caller: &Caller,
         ended_within: Duration,
     ) -> Result<Vec<Arc<BatchRecord>>, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let within_ms = u64::try_from(ended_within.as_millis()).unwrap_or(u64::MAX);
-        let since_ms = self.now_ms().saturating_sub(within_ms);
-        let mut batches: Vec<_> = self.view(|registry| {
+        let since_ms = self.core.now_ms().saturating_sub(within_ms);
+        let mut batches: Vec<_> = self.core.view(|registry| {
             let all = registry.batches_before(BatchId(u64::MAX));
             let recent = all.filter(|it| !it.state().has_ended() || it.completed_at_ms >= since_ms);
             let seen = recent.filter(|it| caller.sees(&it.user));
@@ -132,7 +132,7 @@ impl Service {
 
     /// Reads a batch from the history, because the registry no longer has it.
     pub(super) async fn past_batch(&self, id: BatchId) -> Result<Arc<BatchRecord>, ServiceError> {
-        let found = self.inner.registry.history.find_batch(id).await;
+        let found = self.core.registry.history.find_batch(id).await;
         let found = found.map_err(ServiceError::internal)?;
         found
             .map(Arc::new)

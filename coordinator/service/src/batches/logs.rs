@@ -4,6 +4,7 @@
 //! same byte.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +16,7 @@ use libra_storage::files::{BatchFileError, BatchFileKey};
 use tokio::time::{Instant, sleep};
 
 use crate::caller::forbidden;
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{BatchService, Caller, ErrorCode, ServiceError};
 
 /// Interval between two reads at the end of a log that still grows.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
@@ -27,7 +28,7 @@ pub type LogStream = Pin<Box<dyn Stream<Item = Result<Bytes, ServiceError>> + Se
 
 /// The reader of a log.
 struct Reader {
-    service: Service,
+    service: Arc<BatchService>,
     batch: BatchId,
     at: u64,
     follows: bool,
@@ -35,14 +36,14 @@ struct Reader {
     since: Instant,
 }
 
-impl Service {
+impl BatchService {
     /// Reads a batch's output, starting at the byte `from`. If `follows` is true, the stream continues until the batch
     /// has ended. Otherwise the stream ends after the output that exists now.
     ///
     /// # Errors
     /// When there is no such batch, the caller may not read its output, or there is no leader.
     pub async fn batch_log(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
         id: BatchId,
         from: u64,
@@ -53,7 +54,7 @@ impl Service {
             let message = format!("the log of `{id}` is for its user only");
             return Err(forbidden(message));
         }
-        self.audit_log_read(caller, &found);
+        self.core.audit_log_read(caller, &found);
         let mut reader = Reader {
             service: self.clone(),
             batch: id,
@@ -88,7 +89,7 @@ impl Service {
     /// # Errors
     /// As [`Self::batch_log`].
     pub async fn batch_log_end(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
         id: BatchId,
         max: u64,
@@ -98,7 +99,7 @@ impl Service {
         let length = if found.state().has_ended() {
             log.length
         } else {
-            let files = self.inner.results.batch_files();
+            let files = self.core.results.batch_files();
             let key = BatchFileKey::Log(id);
             match files.length_here(&key).await {
                 Ok(Some(length)) => length,
@@ -118,9 +119,9 @@ impl Service {
     pub(super) async fn stored_log(&self, batch: &BatchRecord) -> (u64, Vec<u64>) {
         let holders = batch.log.clone().unwrap_or_default().holders;
         let key = BatchFileKey::Log(BatchId(batch.batch));
-        let files = self.inner.results.batch_files();
+        let files = self.core.results.batch_files();
         let lengths = files
-            .lengths(&key, self.inner.registry.node_id(), &holders)
+            .lengths(&key, self.core.registry.node_id(), &holders)
             .await;
         let longest = lengths.iter().map(|(_, length)| *length).max();
         let longest = longest.unwrap_or_default();
@@ -142,10 +143,10 @@ impl Service {
         data: Bytes,
     ) -> Result<u64, ServiceError> {
         self.batch_of_driver(caller, id, secret).await?;
-        let limit = self.config().batches.log_bytes;
+        let limit = self.core.config().batches.log_bytes;
         let room = usize::try_from(limit.saturating_sub(offset)).unwrap_or(usize::MAX);
         let data = data.slice(..data.len().min(room));
-        let files = self.inner.results.batch_files();
+        let files = self.core.results.batch_files();
         match files.append(id, offset, data).await {
             Ok(length) | Err(BatchFileError::Gap { length }) => Ok(length),
             Err(error) => Err(unreadable(format!("the log of `{id}`"), &error)),
@@ -162,7 +163,7 @@ impl Reader {
             if has_ended && self.at >= log.length {
                 return Ok(None);
             }
-            let files = self.service.inner.results.batch_files();
+            let files = self.service.core.results.batch_files();
             let key = BatchFileKey::Log(self.batch);
             let read = if log.holders.is_empty() {
                 // The program has not begun.
@@ -196,14 +197,14 @@ impl Reader {
             }
             tokio::select! {
                 () = sleep(FOLLOW_INTERVAL) => {}
-                () = self.service.drained() => return Ok(None),
+                () = self.service.core.drained() => return Ok(None),
             }
         }
     }
 
     /// The error for a log that the nodes have deleted.
     fn deleted(&self) -> ServiceError {
-        let limit = self.service.config().batches.all_log_bytes();
+        let limit = self.service.core.config().batches.all_log_bytes();
         let message = format!(
             "the log of `{}` was deleted: a coordinator keeps at most {limit} bytes of logs, 100 times \
              libra.batches.log-bytes, and deletes the oldest first",
@@ -215,7 +216,10 @@ impl Reader {
     /// The batch's log, and whether the batch has ended.
     async fn log(&self) -> Result<(BatchLog, bool), ServiceError> {
         let id = self.batch;
-        let kept = self.service.view(|registry| registry.batch(id).cloned());
+        let kept = self
+            .service
+            .core
+            .view(|registry| registry.batch(id).cloned());
         let batch = match kept {
             Some(kept) => kept,
             None => self.service.past_batch(id).await?,

@@ -13,7 +13,7 @@ impl BackgroundService {
         let Some(batch) = self.view(|registry| registry.batch(id).cloned()) else {
             return;
         };
-        let (log_length, log_nodes) = self.stored_log(&batch).await;
+        let (log_length, log_nodes) = self.batches.stored_log(&batch).await;
         let message = format!(
             "the driver of the batch is lost: {reason}. Look at what the program has written before you run it again"
         );
@@ -26,7 +26,7 @@ impl BackgroundService {
             log_nodes,
             ..EndBatch::default()
         });
-        let ended = self.inner.registry.propose(end).await;
+        let ended = self.core.registry.propose(end).await;
         tracing::debug!(batch = %id, ?ended, "a batch without its driver");
     }
 }

@@ -22,14 +22,14 @@ use libra_proto::types::BatchId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{BackgroundService, Caller, Service, ServiceError};
+use crate::{BackgroundService, BatchService, Caller, ServiceError};
 
 pub use files::{FileStream, NewFile};
 pub use lists::BatchFilter;
 pub use logs::LogStream;
 pub use submit::{BatchSubmission, SubmittedBatch};
 
-impl Service {
+impl BatchService {
     /// Reads a batch. First waits for the batch to end, but not past `until`.
     ///
     /// # Errors
@@ -44,19 +44,22 @@ impl Service {
         if found.state().has_ended() || until <= Instant::now() {
             return Ok(Batch::of(&found));
         }
-        let mut waiter = self.inner.waiters.batch_waiter(id);
-        while self.view(|it| it.batch(id).is_some_and(|it| !it.state().has_ended())) {
+        let mut waiter = self.core.waiters.batch_waiter(id);
+        while self
+            .core
+            .view(|it| it.batch(id).is_some_and(|it| !it.state().has_ended()))
+        {
             tokio::select! {
                 changed = timeout_at(until, waiter.changed()) => match changed {
                     Err(_) => break,
                     Ok(changed) => changed.map_err(|_| ServiceError::no_leader(false))?,
                 },
                 // This node is shutting down. The client repeats the request on another node.
-                () = self.drained() => break,
+                () = self.core.drained() => break,
             }
         }
         let found = self
-            .batch_record(&self.with_new_deadline(caller), id)
+            .batch_record(&self.core.with_new_deadline(caller), id)
             .await?;
         Ok(Batch::of(&found))
     }
@@ -73,7 +76,7 @@ impl Service {
             return Ok(Batch::of(&found));
         }
         let cancel = registry_command::Kind::CancelBatch(CancelBatch { batch: id.0 });
-        self.propose(caller, cancel).await?;
+        self.core.propose(caller, cancel).await?;
         let found = self.batch_record(caller, id).await?;
         Ok(Batch::of(&found))
     }
@@ -84,8 +87,8 @@ impl Service {
         caller: &Caller,
         id: BatchId,
     ) -> Result<Arc<BatchRecord>, ServiceError> {
-        self.catch_up(caller).await?;
-        let kept = self.view(|registry| registry.batch(id).cloned());
+        self.core.catch_up(caller).await?;
+        let kept = self.core.view(|registry| registry.batch(id).cloned());
         let found = match kept {
             Some(kept) => kept,
             None => self.past_batch(id).await?,
@@ -101,6 +104,6 @@ impl Service {
 impl BackgroundService {
     /// Subscribes to changes of all batches, and of the pools and settings that decide which batch is next.
     pub fn batch_changes(&self) -> watch::Receiver<()> {
-        self.inner.waiters.batches()
+        self.core.waiters.batches()
     }
 }

@@ -14,7 +14,7 @@ use crate::error::rejection::refused;
 use crate::sessions::conf::check_batch_conf;
 use crate::statements::submit::{MAX_TIMEOUT_SECONDS, milliseconds};
 use crate::statements::tags::check_tags;
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{BatchService, Caller, ErrorCode, ServiceError};
 
 /// Maximum size of the program's description: its paths, arguments and settings.
 const MAX_PROGRAM_BYTES: usize = 256 << 10;
@@ -38,7 +38,7 @@ pub struct SubmittedBatch {
     pub replayed: bool,
 }
 
-impl Service {
+impl BatchService {
     /// Accepts a batch. It is in the registry when this function returns.
     ///
     /// # Errors
@@ -48,16 +48,16 @@ impl Service {
         caller: &Caller,
         submission: BatchSubmission,
     ) -> Result<SubmittedBatch, ServiceError> {
-        self.may_run_programs(caller).await?;
-        let Some(launch) = self.config().batch_launch() else {
+        self.rights.may_run_programs(caller).await?;
+        let Some(launch) = self.core.config().batch_launch() else {
             let message = "no Spark cluster runs batches";
             return Err(ServiceError::new(ErrorCode::NoBatches, message));
         };
         let request = submission.request;
-        validate(&request, &self.config().spark, &launch)?;
+        validate(&request, &self.core.config().spark, &launch)?;
         let pool = request.pool.clone();
-        let pool = pool.unwrap_or_else(|| self.default_pool(caller));
-        self.check_pool(caller, &pool)?;
+        let pool = pool.unwrap_or_else(|| self.pools.default_pool(caller));
+        self.pools.check_pool(caller, &pool)?;
         let submit = SubmitBatch {
             user: caller.user.to_string(),
             pool,
@@ -69,7 +69,9 @@ impl Service {
             idempotency_body_hash: submission.body_hash,
             credential: caller.credential(),
         };
-        let proposing = self.try_propose(caller, command::Kind::SubmitBatch(submit));
+        let proposing = self
+            .core
+            .try_propose(caller, command::Kind::SubmitBatch(submit));
         let submitted = match proposing.await? {
             Ok(applied::Result::SubmittedBatch(submitted)) => submitted,
             Err(rejection) if rejection.code() == RejectionCode::UnknownFile => {
@@ -80,7 +82,7 @@ impl Service {
         };
         let record = submitted.batch.ok_or_else(no_batch)?;
         let id = BatchId(record.batch);
-        let batch = match self.view(|registry| registry.batch(id).cloned()) {
+        let batch = match self.core.view(|registry| registry.batch(id).cloned()) {
             Some(kept) => Batch::of(&kept),
             None if submitted.replayed => Batch::of(&*self.batch_of_key(id).await?),
             None => Batch::of(&record),

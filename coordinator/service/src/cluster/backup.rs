@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{Caller, ClusterService, ErrorCode, ServiceError};
 
 /// Maximum size of the data in one message to the client. By default, clients accept messages of up to 4 MiB.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
@@ -33,7 +33,7 @@ const MAX_WAITING_MESSAGES: usize = 4;
 /// Channel to the client's response stream.
 type PartSender = mpsc::Sender<Result<backup_response::Part, ServiceError>>;
 
-impl Service {
+impl ClusterService {
     /// Streams the current registry and the history as the parts of a backup file. The last part is `Done`.
     ///
     /// # Errors
@@ -47,23 +47,23 @@ impl Service {
         ServiceError,
     > {
         caller.may_administer()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         // Cloning the registry is cheap: only its maps are copied, and they point to the same records.
-        let registry = self.view(Registry::clone);
+        let registry = self.core.view(Registry::clone);
         let info = BackupHeader {
-            cluster_name: self.inner.options.cluster_name.clone(),
+            cluster_name: self.core.options.cluster_name.clone(),
             applied_index: registry.applied_index(),
             applied_term: registry.applied_term(),
             feature_level: registry.feature_level(),
-            taken_at_ms: self.now_ms(),
+            taken_at_ms: self.core.now_ms(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            node_id: self.inner.options.node_id.0,
+            node_id: self.core.options.node_id.0,
         };
         tracing::info!(index = info.applied_index, "backup requested");
-        self.audit_action(caller, "backup", []);
+        self.core.audit_action(caller, "backup", []);
         let (parts, receiver) = mpsc::channel(MAX_WAITING_MESSAGES);
         let (caller, runtime) = (caller.clone(), runtime::Handle::current());
-        let history = self.inner.registry.history.clone();
+        let history = self.core.registry.history.clone();
         tokio::task::spawn_blocking(move || {
             let outgoing = Outgoing {
                 caller,

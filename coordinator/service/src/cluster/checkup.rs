@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
-use crate::spark::status::ServerReport;
-use crate::{BackgroundService, Caller, Service};
+use crate::cluster::server_status::ServerReport;
+use crate::{BackgroundService, Caller, ClusterService};
 
 /// The pause between two checkups.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -84,10 +84,10 @@ impl CheckupChanges {
     }
 }
 
-impl Service {
+impl ClusterService {
     /// Returns how the cluster is. The answer is a few seconds old at most.
     pub async fn checkup(&self, caller: &Caller) -> Checkup {
-        let checkups = &self.inner.checkups;
+        let checkups = &self.checkups;
         *checkups.asked_at.lock() = Some(Instant::now());
         checkups.asked.notify_one();
         let latest = checkups.latest.borrow().clone();
@@ -101,9 +101,9 @@ impl Service {
         checkup
     }
 
-    /// Follows the changes of [`Service::checkup`].
+    /// Follows the changes of [`ClusterService::checkup`].
     pub fn checkup_changes(&self) -> CheckupChanges {
-        CheckupChanges(self.inner.checkups.latest.subscribe())
+        CheckupChanges(self.checkups.latest.subscribe())
     }
 
     /// Adds what this node knows. Leaves out Spark's promises, because a broken one is only a warning.
@@ -134,8 +134,12 @@ impl Service {
             nodes,
             cluster,
             promises: Vec::new(),
-            locks: self.locks(&this_node).await.unwrap_or_default(),
-            server_groups: self.server_groups(&this_node).await.unwrap_or_default(),
+            locks: self.servers.locks(&this_node).await.unwrap_or_default(),
+            server_groups: self
+                .servers
+                .server_groups(&this_node)
+                .await
+                .unwrap_or_default(),
         }
     }
 }
@@ -143,12 +147,15 @@ impl Service {
 impl BackgroundService {
     /// Repeats the checkup while somebody watches. Never returns.
     pub async fn run_checkups<F: Future<Output = NodeReplies>>(self, ask_nodes: impl Fn() -> F) {
-        let checkups = &self.inner.checkups;
+        let checkups = &self.cluster.checkups;
         loop {
             checkups.asked.notified().await;
             while checkups.is_watched() {
-                let (nodes, servers) = tokio::join!(ask_nodes(), self.ask_servers());
-                let new = Some((checkup_of(&self.facts(nodes).await), Arc::new(servers)));
+                let (nodes, servers) = tokio::join!(ask_nodes(), self.cluster.ask_servers());
+                let new = Some((
+                    checkup_of(&self.cluster.facts(nodes).await),
+                    Arc::new(servers),
+                ));
                 checkups
                     .latest
                     .send_if_modified(|latest| std::mem::replace(latest, new) != *latest);

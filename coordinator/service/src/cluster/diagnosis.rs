@@ -19,12 +19,12 @@ use tokio::time::Instant;
 
 use crate::cluster::listeners;
 use crate::cluster::nodes::millis;
-use crate::{Caller, Service, ServiceError, SettingView};
+use crate::{Caller, ClusterService, ServiceError, SettingView};
 
 /// The report waits at most this long for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl Service {
+impl ClusterService {
     /// The state of this node, for operators.
     ///
     /// # Errors
@@ -34,22 +34,22 @@ impl Service {
         let brief = Caller::anonymous(Instant::now() + LEADER_TIMEOUT.min(caller.time_left()));
         let ready = self.ready(&brief).await;
         let (status, process) = (
-            self.inner.registry.handle.status(),
-            &self.inner.options.process,
+            self.core.registry.handle.status(),
+            &self.core.options.process,
         );
         let version = |registry: &Registry| registry.settings().map_or(0, |it| it.version);
         Ok(DiagnoseResponse {
             node_id: status.node_id.0,
             build: Some(build()),
-            started_at_ms: self.inner.started_at_ms,
+            started_at_ms: self.started_at_ms,
             boot_id: process.identity.boot_id(),
             disk: Some(self.disk(&status)),
             fsync: Some(self.fsync(&status)),
             lease: Some(self.lease()),
             endpoints: self.diagnosed_endpoints(),
             settings: self.compared_settings(),
-            settings_version: self.view(version),
-            avoidable_limits: self.avoidable_limits(),
+            settings_version: self.core.view(version),
+            avoidable_limits: self.pools.avoidable_limits(),
             components: self.components(),
             ready: ready.is_ok(),
             not_ready_reason: ready.err().unwrap_or_default().to_owned(),
@@ -87,7 +87,7 @@ impl Service {
     /// Returns the Spark servers on this machine that run as the same OS user as this node. SQL statements on these
     /// servers can read the node's data directory.
     fn readers(&self) -> Vec<String> {
-        if !self.requires_authentication() {
+        if !self.auth.requires_authentication() {
             return Vec::new();
         }
         let own_ports = listeners::own_ports();
@@ -100,10 +100,10 @@ impl Service {
                 is_here && own_ports.contains(&it.port())
             })
         };
-        let mut readers = self.inner.options.endpoints.names();
+        let mut readers = self.core.options.endpoints.names();
         readers.retain(is_reader);
         let launch = &self.own_config().spark.launch;
-        let has_launched = self.view(|it| it.launched_servers().next().is_some());
+        let has_launched = self.core.view(|it| it.launched_servers().next().is_some());
         if (has_launched || self.own_config().launches())
             && launch.deploy_mode() == DeployMode::Client
         {
@@ -114,7 +114,7 @@ impl Service {
 
     fn fsync(&self, status: &Status) -> FsyncDiagnosis {
         let total = status.syncs;
-        let newest = self.inner.registry.handle.sync_times().newest;
+        let newest = self.core.registry.handle.sync_times().newest;
         newest.map_or(
             FsyncDiagnosis {
                 total,
@@ -131,7 +131,7 @@ impl Service {
     }
 
     fn lease(&self) -> LeaseDiagnosis {
-        let watch = self.inner.options.watch.as_ref();
+        let watch = self.core.options.watch.as_ref();
         let lease = watch.and_then(|watch| watch.lease());
         let cluster = &self.own_config().cluster;
         LeaseDiagnosis {
@@ -144,7 +144,7 @@ impl Service {
     }
 
     fn diagnosed_endpoints(&self) -> Vec<EndpointDiagnosis> {
-        let options = &self.inner.options;
+        let options = &self.core.options;
         let diagnose = |name: String| {
             let plugin = options.process.plugins.of(&name);
             let state = match &plugin {
@@ -155,7 +155,7 @@ impl Service {
                 None => PluginState::Unknown,
             };
             let pools_without_read_limit = if state == PluginState::Missing {
-                self.view(pools_with_read_limit)
+                self.core.view(pools_with_read_limit)
             } else {
                 Vec::new()
             };
@@ -165,7 +165,7 @@ impl Service {
                 problem: defect.map(|it| it.problem).unwrap_or_default(),
                 pools_without_read_limit,
                 lacks_token: self.lacks_token(&name),
-                reachable: self.shown_endpoint(&name).reachable,
+                reachable: self.servers.shown_endpoint(&name).reachable,
                 pool_interceptor: state.into(),
                 reads_stale_files: plugin.as_ref().is_some_and(|it| it.reads_stale_files),
                 loses_concurrent_writes: plugin
@@ -176,7 +176,7 @@ impl Service {
                     .map_or(TaskReaper::Unspecified, |it| it.task_reaper)
                     .into(),
                 metastore: plugin.map(|it| it.metastore),
-                ..self.view(|registry| registry_facts(registry, &name))
+                ..self.core.view(|registry| registry_facts(registry, &name))
             }
         };
         // Libra itself gives launched servers their plug-in and their settings.
@@ -192,15 +192,15 @@ impl Service {
     fn lacks_token(&self, name: &str) -> bool {
         let address = name.strip_prefix("sc://");
         let address = address.and_then(|it| it.parse::<Address>().ok());
-        let endpoint = self.inner.options.endpoints.find(name);
-        self.rights_are_on()
+        let endpoint = self.core.options.endpoints.find(name);
+        self.rights.rights_are_on()
             && address.is_some_and(|it| !it.is_loopback())
             && endpoint.is_ok_and(|it| !it.has_token())
     }
 
     /// Compares the settings that are in force in the cluster with those in this node's configuration file.
     fn compared_settings(&self) -> Vec<SettingDiagnosis> {
-        let is_seeded = self.view(|registry| registry.settings().is_some());
+        let is_seeded = self.core.view(|registry| registry.settings().is_some());
         let compared = |setting: SettingView| SettingDiagnosis {
             differs: is_seeded && setting.differs_from_file(),
             key: Key::find(&setting.name).map_or(setting.name, |key| key.path.to_owned()),
@@ -216,7 +216,7 @@ impl Service {
     }
 
     fn own_config(&self) -> &Config {
-        self.effective_config().own()
+        self.core.effective_config().own()
     }
 
     fn components(&self) -> Vec<ComponentDiagnosis> {

@@ -13,7 +13,7 @@ use libra_proto::secrets;
 use libra_raft::{Events, EventsError};
 use tokio::time::{Instant, sleep_until};
 
-use crate::{Caller, ErrorCode, Held, Limit, Service, ServiceError};
+use crate::{Caller, ClusterService, Core, ErrorCode, Held, Limit, ServiceError};
 
 /// Maximum number of events that a reader takes from the log in one step.
 const PAGE_SIZE: usize = 256;
@@ -34,7 +34,7 @@ pub struct EventFilter {
     pub session: Option<String>,
 }
 
-impl Service {
+impl ClusterService {
     /// Streams the events of the cluster that match the filter.
     ///
     /// # Errors
@@ -46,9 +46,12 @@ impl Service {
         filter: EventFilter,
     ) -> Result<EventReader, ServiceError> {
         caller.may_observe()?;
-        let held = self.holder(caller.identity()).hold(Limit::Streams, 1)?;
-        self.catch_up(caller).await?;
-        let events = self.inner.registry.handle.events();
+        let held = self
+            .core
+            .holder(caller.identity())
+            .hold(Limit::Streams, 1)?;
+        self.core.catch_up(caller).await?;
+        let events = self.core.registry.handle.events();
         let position = match filter.after {
             Some(position) => position,
             None if filter.oldest => events.oldest(),
@@ -58,7 +61,7 @@ impl Service {
         let expired = |error| read_error(error, ErrorCode::EventsExpired);
         events.after(position, 1).map_err(expired)?;
         Ok(EventReader {
-            service: self.clone(),
+            core: self.core.clone(),
             events,
             position,
             filter,
@@ -72,7 +75,7 @@ impl Service {
 
 /// A stream of events for one reader.
 pub struct EventReader {
-    service: Service,
+    core: Arc<Core>,
     events: Events,
     /// All events up to this position were read from `events`. Some of them may still be in `unread`.
     position: Position,
@@ -124,7 +127,7 @@ impl EventReader {
                     self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
                     return Some(Ok((self.position, None)));
                 }
-                () = self.service.drained() => {
+                () = self.core.drained() => {
                     let message =
                         "this node is shutting down: continue on another node, after the last \
                          position";

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use libra_proto::registry::{NodeRecord, NodeState};
 use serde_json::Value;
 
-use crate::{BackgroundService, Caller, Service};
+use crate::{BackgroundService, Caller, ClusterService};
 
 /// Health of one component of the node.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -45,14 +45,14 @@ impl Health {
     }
 }
 
-impl Service {
+impl ClusterService {
     /// Health of the node's components, without waiting.
     pub fn health(&self) -> Health {
         let mut components = BTreeMap::from([("raft", self.raft_health())]);
-        for probe in &self.inner.probes {
+        for probe in &self.probes {
             components.extend(probe.check().map(|it| (probe.name(), it)));
         }
-        components.extend(self.audit_health().map(|it| ("audit", it)));
+        components.extend(self.core.audit_health().map(|it| ("audit", it)));
         Health { components }
     }
 
@@ -60,17 +60,20 @@ impl Service {
     /// registered, is not drained, and accepts statements. Spark's state does not matter. The error says why the node
     /// is not ready.
     pub async fn ready(&self, caller: &Caller) -> Result<(), &'static str> {
-        if self.refuse_while_draining().is_err() {
+        if self.core.refuse_while_draining().is_err() {
             return Err("the node is shutting down");
         }
-        let node_id = self.options().node_id;
-        let read = self.catch_up(caller).await;
+        let node_id = self.core.options().node_id;
+        let read = self.core.catch_up(caller).await;
         read.map_err(|_| "no leader answers")?;
         // After a restart the registry looks complete, but the node's file may still change it.
-        if !self.inner.has_started.load(Ordering::Acquire) {
+        if !self.has_started.load(Ordering::Acquire) {
             return Err("the node is starting");
         }
-        match self.view(|registry| registry.node(node_id).map(NodeRecord::state)) {
+        match self
+            .core
+            .view(|registry| registry.node(node_id).map(NodeRecord::state))
+        {
             None => Err("the node is not registered"),
             Some(NodeState::Draining) => Err("the node is drained"),
             Some(_) => Ok(()),
@@ -81,6 +84,6 @@ impl Service {
 impl BackgroundService {
     /// Records that the node is registered, and that the registry has what its file adds. Before that, it is not ready.
     pub fn mark_started(&self) {
-        self.inner.has_started.store(true, Ordering::Release);
+        self.cluster.has_started.store(true, Ordering::Release);
     }
 }

@@ -11,7 +11,7 @@ use libra_raft::{ChangeError, Handle, SnapshotError};
 use serde_json::json;
 
 use crate::cluster::nodes::member;
-use crate::{Caller, ErrorCode, Service, ServiceError, refused};
+use crate::{Caller, ClusterService, ErrorCode, ServiceError, refused};
 
 /// A change of the cluster's members times out this long before the call does, so that there is time for the response.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(100);
@@ -40,7 +40,7 @@ impl From<ChangeError> for ServiceError {
     }
 }
 
-impl Service {
+impl ClusterService {
     /// Adds a node to the Raft group, without a vote. Returns the group's members.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl Service {
         let added = [("nodeId", json!(node.0)), ("address", json!(address))];
         let raft = self.handle_for_changes(caller);
         raft.add_learner(node, address).await?;
-        self.audit_action(caller, "node-added", added);
+        self.core.audit_action(caller, "node-added", added);
         Ok(self.members())
     }
 
@@ -74,7 +74,8 @@ impl Service {
     ) -> Result<Vec<Member>, ServiceError> {
         caller.may_administer()?;
         self.handle_for_changes(caller).promote(node).await?;
-        self.audit_action(caller, "node-promoted", [("nodeId", json!(node.0))]);
+        self.core
+            .audit_action(caller, "node-promoted", [("nodeId", json!(node.0))]);
         Ok(self.members())
     }
 
@@ -88,7 +89,7 @@ impl Service {
         node: NodeId,
     ) -> Result<Vec<Member>, ServiceError> {
         caller.may_administer()?;
-        let members = self.inner.registry.handle.status().members;
+        let members = self.core.registry.handle.status().members;
         let mut voters = members.iter().filter(|member| member.voter);
         let first = voters.next().map(|member| member.node_id);
         if first == Some(node) && voters.next().is_none() {
@@ -100,7 +101,7 @@ impl Service {
         self.handle_for_changes(caller).remove(node).await?;
         // The node may have registered again before it left the group, so it is removed from the registry once more. A
         // node that removes itself cannot do so, because it no longer reaches the group.
-        if node != self.inner.options.node_id {
+        if node != self.core.options.node_id {
             self.unregister(caller, node).await?;
         }
         Ok(self.members())
@@ -110,7 +111,7 @@ impl Service {
     /// the node leaves the Raft group. Otherwise a failure between the two steps would leave sessions without an owner.
     async fn unregister(&self, caller: &Caller, node: NodeId) -> Result<(), ServiceError> {
         let remove = command::Kind::RemoveNode(RemoveNode { node_id: node.0 });
-        match self.try_propose(caller, remove).await? {
+        match self.core.try_propose(caller, remove).await? {
             Err(rejection) if rejection.code() != RejectionCode::UnknownNode => {
                 Err(refused(&rejection))
             }
@@ -122,11 +123,11 @@ impl Service {
     /// that the caller still learns why a change failed.
     fn handle_for_changes(&self, caller: &Caller) -> Handle {
         let limit = caller.time_left().saturating_sub(RESPONSE_MARGIN);
-        self.inner.registry.handle.with_change_timeout(limit)
+        self.core.registry.handle.with_change_timeout(limit)
     }
 
     fn members(&self) -> Vec<Member> {
-        let members = self.inner.registry.handle.status().members;
+        let members = self.core.registry.handle.status().members;
         members.into_iter().map(member).collect()
     }
 
@@ -142,7 +143,7 @@ impl Service {
     ) -> Result<(NodeId, NodeId), ServiceError> {
         caller.may_administer()?;
         let none = || ServiceError::new(ErrorCode::NoLeader, "no leader is known");
-        let from = self.inner.registry.handle.leader().ok_or_else(none)?;
+        let from = self.core.registry.handle.leader().ok_or_else(none)?;
         let to = match to {
             Some(node) => node,
             None => self.successor()?,
@@ -150,7 +151,8 @@ impl Service {
         if to != from {
             self.handle_for_changes(caller).transfer_leader(to).await?;
             let nodes = [("from", json!(from.0)), ("to", json!(to.0))];
-            self.audit_action(caller, "leadership-transferred", nodes);
+            self.core
+                .audit_action(caller, "leadership-transferred", nodes);
             tracing::info!(
                 from = from.0,
                 to = to.0,
@@ -162,9 +164,10 @@ impl Service {
 
     /// Returns the voter, other than the leader, that is up and lacks the fewest log entries.
     fn successor(&self) -> Result<NodeId, ServiceError> {
-        let status = self.inner.registry.handle.status();
+        let status = self.core.registry.handle.status();
         let stays = |id: NodeId| {
-            self.view(|registry| registry.node(id).is_some_and(|node| node.state().is_up()))
+            self.core
+                .view(|registry| registry.node(id).is_some_and(|node| node.state().is_up()))
         };
         let others = status.members.iter();
         let others = others.filter(|member| member.voter && Some(member.node_id) != status.leader);
@@ -188,9 +191,9 @@ impl Service {
         node: NodeId,
     ) -> Result<DrainOutcome, ServiceError> {
         caller.may_administer()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         self.registered(node)?;
-        let (before, others) = self.view(|registry| {
+        let (before, others) = self.core.view(|registry| {
             let others = registry.up_nodes().filter(|other| other.node_id != node.0);
             (registry.session_load(node), others.count())
         });
@@ -200,9 +203,9 @@ impl Service {
             return Err(error.with("node_id", node));
         }
         let changed = self.set_draining(caller, node, true).await?;
-        let left = self.view(|registry| registry.session_load(node));
+        let left = self.core.view(|registry| registry.session_load(node));
         // The node is drained even if no other node can become leader, for example because it is the only voter.
-        if self.inner.registry.handle.leader() == Some(node)
+        if self.core.registry.handle.leader() == Some(node)
             && let Err(error) = self.transfer_leadership(caller, None).await
         {
             tracing::warn!(%error, "cannot hand over the leadership of a draining node");
@@ -211,7 +214,7 @@ impl Service {
             changed,
             sessions_moved: before.saturating_sub(left) as u64,
             sessions_left: left as u64,
-            leader: self.inner.registry.handle.leader(),
+            leader: self.core.registry.handle.leader(),
         })
     }
 
@@ -221,7 +224,7 @@ impl Service {
     /// When there is no such node, it is down, or there is no leader.
     pub async fn undrain_node(&self, caller: &Caller, node: NodeId) -> Result<bool, ServiceError> {
         caller.may_administer()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         if self.registered(node)? == NodeState::Down {
             let message =
                 format!("node {node} is DOWN: it comes back by itself when it is started");
@@ -232,7 +235,9 @@ impl Service {
     }
 
     fn registered(&self, node: NodeId) -> Result<NodeState, ServiceError> {
-        let state = self.view(|registry| registry.node(node).map(|node| node.state()));
+        let state = self
+            .core
+            .view(|registry| registry.node(node).map(|node| node.state()));
         state.ok_or_else(|| {
             let message = format!("node {node} is not registered");
             ServiceError::new(ErrorCode::NodeNotFound, message).with("node_id", node)
@@ -251,10 +256,10 @@ impl Service {
             node_id: node.0,
             boot_id: String::new(),
             draining,
-            unreachable: self.unreachable(),
+            unreachable: self.core.unreachable(),
         };
         let drain = command::Kind::DrainNode(drain);
-        let applied = self.propose(caller, drain).await?;
+        let applied = self.core.propose(caller, drain).await?;
         Ok(matches!(applied, applied::Result::Done(done) if done.changed))
     }
 
@@ -267,7 +272,7 @@ impl Service {
         caller: &Caller,
     ) -> Result<TriggerSnapshotResponse, ServiceError> {
         caller.may_administer()?;
-        let (raft, began) = (&self.inner.registry.handle, now_ms());
+        let (raft, began) = (&self.core.registry.handle, now_ms());
         let taken = raft.take_snapshot(caller.time_left()).await;
         let taken = taken.map_err(|error| match error {
             SnapshotError::TimedOut { .. } if raft.is_disk_full() => {
@@ -284,7 +289,7 @@ impl Service {
             "snapshot requested"
         );
         Ok(TriggerSnapshotResponse {
-            node_id: self.inner.options.node_id.0,
+            node_id: self.core.options.node_id.0,
             snapshot_index: taken.index,
             written: taken.written,
         })

@@ -11,6 +11,7 @@ pub(crate) mod node_identity;
 pub(crate) mod nodes;
 pub(crate) mod overview;
 pub(crate) mod restore;
+pub(crate) mod server_status;
 pub(crate) mod settings;
 #[cfg(test)]
 mod settings_tests;

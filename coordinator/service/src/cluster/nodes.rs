@@ -16,7 +16,7 @@ use libra_raft::registry::Registry;
 use libra_raft::{Member, Status};
 use libra_storage::peer::Silence;
 
-use crate::{ComponentHealth, Service, ServiceError};
+use crate::{ClusterService, ComponentHealth, ServiceError};
 
 /// Knows which other nodes are alive, and whether this node holds its own lease.
 pub trait NodeWatch: Debug + Send + Sync + 'static {
@@ -105,14 +105,14 @@ pub struct NodeLoad {
     pub queued: u64,
 }
 
-impl Service {
+impl ClusterService {
     /// Returns what this node knows about the state of the cluster, without asking other nodes.
     pub fn cluster(&self) -> ClusterStatusResponse {
-        let status = self.inner.registry.handle.status();
+        let status = self.core.registry.handle.status();
         let observations = self.observations(&status);
         let from_leader = self.leads();
-        let checks_tokens_locally = status.leader.is_none() && self.requires_authentication();
-        let cluster = self.view(|registry| ClusterStatusResponse {
+        let checks_tokens_locally = status.leader.is_none() && self.auth.requires_authentication();
+        let cluster = self.core.view(|registry| ClusterStatusResponse {
             nodes: self.nodes(registry, &status, &observations, from_leader),
             applied_index: registry.applied_index(),
             feature_level: registry.feature_level(),
@@ -127,7 +127,7 @@ impl Service {
             ..ClusterStatusResponse::default()
         });
         ClusterStatusResponse {
-            cluster_name: self.inner.options.cluster_name.clone(),
+            cluster_name: self.core.options.cluster_name.clone(),
             node_id: status.node_id.0,
             leader: status.leader.map_or(0, |leader| leader.0),
             term: status.term,
@@ -145,7 +145,7 @@ impl Service {
     /// When the hash cannot be computed.
     pub async fn state_hash(&self) -> Result<(u64, u64), ServiceError> {
         // Hashes a copy, because hashing the registry itself would hold its lock for too long.
-        let registry = self.view(Registry::clone);
+        let registry = self.core.view(Registry::clone);
         let hashed = move || (registry.applied_index(), registry.state_hash());
         let hashed = tokio::task::spawn_blocking(hashed).await;
         hashed.map_err(ServiceError::internal)
@@ -169,7 +169,7 @@ impl Service {
             let mut node = known_node(registry, id, member, record);
             node.role = role(status, id, member).into();
             let is_here = id == status.node_id;
-            let state = if is_here && self.inner.draining.is_cancelled() {
+            let state = if is_here && self.core.draining.is_cancelled() {
                 NodeState::Draining
             } else {
                 let liveness = observation.map(|observation| observation.liveness);
@@ -194,34 +194,23 @@ impl Service {
             let since_renewal = observation
                 .filter(|_| from_leader)
                 .and_then(|it| it.heard_ago);
-            let lease = self.inner.options.config.cluster.lease;
+            let lease = self.core.options.config.cluster.lease;
             node.lease_left_ms = since_renewal.map(|ago| millis(lease.saturating_sub(ago)));
             node
         };
         all.into_iter().map(node).collect()
     }
 
-    /// The leader of the cluster, as far as this node knows.
-    pub fn leader(&self) -> Option<NodeId> {
-        self.inner.registry.handle.leader()
-    }
-
     /// Whether this node is the leader and tracks the leases of the other nodes.
     fn leads(&self) -> bool {
-        let watch = self.inner.options.watch.as_ref();
+        let watch = self.core.options.watch.as_ref();
         watch.is_some_and(|watch| watch.observe().is_some())
-    }
-
-    /// Returns the Spark endpoints that some node cannot reach, according to the nodes' own reports.
-    pub(crate) fn unreachable(&self) -> Vec<Unreachable> {
-        let watch = self.inner.options.watch.as_ref();
-        watch.map(|watch| watch.unreachable()).unwrap_or_default()
     }
 
     /// Returns the state of the other nodes. The leader judges them by their leases. A node that is not the leader
     /// judges them by their connections.
     fn observations(&self, status: &Status) -> BTreeMap<NodeId, Observation> {
-        let Some(watch) = &self.inner.options.watch else {
+        let Some(watch) = &self.core.options.watch else {
             return BTreeMap::new();
         };
         if let Some(observed) = watch.observe() {
@@ -230,8 +219,8 @@ impl Service {
                 .map(|node| (node.node_id, Observation::of_leader(node)))
                 .collect();
         }
-        let lease = self.inner.options.config.cluster.lease;
-        let registered = self.view(|registry| {
+        let lease = self.core.options.config.cluster.lease;
+        let registered = self.core.view(|registry| {
             let nodes = registry.nodes().map(|node| NodeId(node.node_id));
             nodes.collect::<Vec<_>>()
         });
@@ -243,8 +232,8 @@ impl Service {
 
     /// Counts the sessions and statements that this node owns.
     pub fn node_load(&self) -> NodeLoad {
-        let node = self.inner.options.node_id;
-        self.view(|registry| {
+        let node = self.core.options.node_id;
+        self.core.view(|registry| {
             let mut load = NodeLoad {
                 max_sessions: registry.max_live_sessions() as u64,
                 ..NodeLoad::default()
@@ -261,7 +250,7 @@ impl Service {
     }
 
     pub(crate) fn raft_health(&self) -> ComponentHealth {
-        let status = self.inner.registry.handle.status();
+        let status = self.core.registry.handle.status();
         let up = status.leader.is_some() && status.failure.is_none() && !status.disk_full;
         let health = ComponentHealth {
             up,
@@ -272,7 +261,7 @@ impl Service {
             .with("term", status.term)
             .with("appliedIndex", status.applied_index)
             .with("lastLogIndex", status.last_log_index);
-        let health = if status.leader.is_none() && self.requires_authentication() {
+        let health = if status.leader.is_none() && self.auth.requires_authentication() {
             health.with("tokens", LOCAL_TOKEN_CHECK)
         } else {
             health

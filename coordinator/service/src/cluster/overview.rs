@@ -5,7 +5,7 @@ use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
 
 use crate::cluster::nodes::totals;
-use crate::{Caller, PoolSnapshot, Service, ServiceError, StatementSnapshot};
+use crate::{Caller, ClusterService, PoolSnapshot, ServiceError, StatementSnapshot};
 
 /// The load of the cluster. All parts show the same moment, so their numbers agree.
 #[derive(Debug, Clone)]
@@ -18,23 +18,23 @@ pub struct Overview {
     pub queued: Vec<StatementSnapshot>,
 }
 
-impl Service {
+impl ClusterService {
     /// Returns the load of the cluster, with at most `limit` running and `limit` queued statements.
     ///
     /// # Errors
     /// When there is no leader.
     pub async fn overview(&self, caller: &Caller, limit: usize) -> Result<Overview, ServiceError> {
-        self.catch_up(caller).await?;
-        Ok(self.view(|registry| {
+        self.core.catch_up(caller).await?;
+        Ok(self.core.view(|registry| {
             let active = registry.newer_than((u64::MAX, JobId(0)));
             let newest = |state: StatementState| {
                 let wanted = active.iter().copied();
                 let wanted = wanted.filter(|it| it.state() == state && caller.sees(&it.user));
-                self.page(registry, wanted, limit).statements
+                self.statements.page(registry, wanted, limit).statements
             };
             Overview {
                 totals: totals(registry),
-                pools: self.pool_snapshots(registry, caller),
+                pools: self.pools.pool_snapshots(registry, caller),
                 running: newest(StatementState::Running),
                 queued: newest(StatementState::Queued),
             }

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use tokio_stream::StreamExt;
 use uuid::Uuid;
 
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{Caller, ClusterService, ErrorCode, ServiceError};
 
 /// Maximum size of the backup's records in one command to the registry. A larger record gets a command of its own.
 const MAX_PART_BYTES: usize = 256 << 10;
@@ -28,20 +28,20 @@ const MAX_PART_BYTES: usize = 256 << 10;
 /// Number of statements per write to the history.
 const HISTORY_BATCH: usize = 500;
 
-impl Service {
+impl ClusterService {
     /// Restores a backup file into this cluster, which must be new. `bytes` is the content of the file.
     ///
     /// # Errors
     /// When the file is not a complete backup, the cluster is in use, or there is no leader. Errors of `bytes` are
     /// passed on.
     pub async fn restore<E: From<ServiceError>>(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
         start: RestoreStart,
         mut bytes: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<RestoreResponse, E> {
         caller.may_administer()?;
-        let folder = TempDir::new_in(&self.inner.options.config.node.data_dir);
+        let folder = TempDir::new_in(&self.core.options.config.node.data_dir);
         let folder = folder.map_err(ServiceError::internal)?;
         let past = History::open(folder.path().join("history.sqlite")).await;
         let mut restore = ActiveRestore {
@@ -78,7 +78,7 @@ impl Service {
 
 /// A restore in progress.
 struct ActiveRestore<'a> {
-    service: &'a Service,
+    service: &'a Arc<ClusterService>,
     /// Statements from the backup's history. They stay in this temporary file until the whole backup was read.
     past: History,
     unwritten_past: Vec<Arc<StatementRecord>>,
@@ -98,7 +98,7 @@ struct ActiveRestore<'a> {
 
 impl ActiveRestore<'_> {
     async fn begin(&mut self, header: BackupHeader) -> Result<(), ServiceError> {
-        let ours = self.service.inner.options.cluster_name.as_str();
+        let ours = self.service.core.options.cluster_name.as_str();
         if header.cluster_name != ours && !self.start.other_cluster {
             let message = format!(
                 "the backup is of cluster `{}`, this is `{ours}`",
@@ -124,7 +124,7 @@ impl ActiveRestore<'_> {
                 feature_level: header.feature_level,
             };
             let begin = command::Kind::RestoreBegin(begin);
-            self.service.propose(self.caller, begin).await?;
+            self.service.core.propose(self.caller, begin).await?;
         }
         self.counted.info = Some(header);
         Ok(())
@@ -214,7 +214,7 @@ impl ActiveRestore<'_> {
         self.buffered_bytes = 0;
         self.parts += 1;
         let part = command::Kind::RestorePart(part);
-        self.service.propose(self.caller, part).await.map(drop)
+        self.service.core.propose(self.caller, part).await.map(drop)
     }
 
     async fn end(mut self) -> Result<RestoreResponse, ServiceError> {
@@ -226,8 +226,8 @@ impl ActiveRestore<'_> {
             restore_id: self.restore_id.clone(),
             parts: self.parts,
             abandon: false,
-            endpoints: self.service.inner.options.endpoints.fixed(),
-            unreachable: self.service.unreachable(),
+            endpoints: self.service.core.options.endpoints.fixed(),
+            unreachable: self.service.core.unreachable(),
             seed: Uuid::new_v4().into_bytes().to_vec(),
             cluster_name: info
                 .as_ref()
@@ -235,13 +235,13 @@ impl ActiveRestore<'_> {
                 .unwrap_or_default(),
         };
         let end = command::Kind::RestoreEnd(end);
-        let applied = self.service.propose(self.caller, end).await?;
+        let applied = self.service.core.propose(self.caller, end).await?;
         cleanup.is_done = true;
         let applied::Result::Restored(restored) = applied else {
             let message = "the backup was restored, but the registry returned no result";
             return Err(ServiceError::new(ErrorCode::Internal, message));
         };
-        let history = &self.service.inner.registry.history;
+        let history = &self.service.core.registry.history;
         if let Err(error) = history.import(&self.past).await {
             tracing::warn!(%error, "the history was not restored");
         }
@@ -256,7 +256,7 @@ impl ActiveRestore<'_> {
         Ok(RestoreResponse {
             tokens: self.counted.tokens,
             tokens_left_out: self.counted.tokens_left_out,
-            ends_own_token: identity.is_some_and(|it| self.service.revocation(it).is_some()),
+            ends_own_token: identity.is_some_and(|it| self.service.auth.revocation(it).is_some()),
             info,
             sessions: restored.sessions,
             statements: restored.statements + self.n_past,
@@ -264,7 +264,7 @@ impl ActiveRestore<'_> {
             sessions_reopened: restored.sessions_reopened,
             outcomes_unknown: restored.outcomes_unknown,
             results_lost: restored.results_lost,
-            index: self.service.applied_index(),
+            index: self.service.core.applied_index(),
         })
     }
 }
@@ -273,7 +273,7 @@ impl ActiveRestore<'_> {
 /// dropping this value makes the registry delete the records. Otherwise they would stay in memory and in every snapshot
 /// until the next restore.
 struct AbandonOnDrop {
-    service: Service,
+    service: Arc<ClusterService>,
     caller: Caller,
     restore_id: String,
     is_done: bool,
@@ -292,7 +292,7 @@ impl Drop for AbandonOnDrop {
         };
         tokio::spawn(async move {
             let end = command::Kind::RestoreEnd(end);
-            if let Err(error) = service.propose(&caller, end).await {
+            if let Err(error) = service.core.propose(&caller, end).await {
                 tracing::debug!(%error, "cannot remove the parts of an unfinished restore");
             }
         });

@@ -4,22 +4,22 @@ use libra_config::cluster_settings::{self, InvalidSetting, SettingView};
 use libra_proto::registry::{RejectionCode, command};
 
 use crate::registry::stored_settings;
-use crate::{Caller, FieldError, Service, ServiceError, refused};
+use crate::{Caller, ClusterService, FieldError, ServiceError, refused};
 
-impl Service {
+impl ClusterService {
     /// Returns all settings of the cluster, with their defaults and the values in this node's configuration file.
     ///
     /// # Errors
     /// When there is no leader.
     pub async fn settings(&self, caller: &Caller) -> Result<Vec<SettingView>, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         Ok(self.settings_here())
     }
 
     /// Returns all settings of the cluster as this node knows them, without asking the leader.
     pub(crate) fn settings_here(&self) -> Vec<SettingView> {
-        cluster_settings::views(&self.config(), self.effective_config().own())
+        cluster_settings::views(&self.core.config(), self.core.effective_config().own())
     }
 
     /// Applies all `changes` to the settings, or none if there is an error. The value `None` resets a setting to its
@@ -36,12 +36,12 @@ impl Service {
         changes: &[(String, Option<String>)],
     ) -> Result<(Vec<SettingView>, bool), ServiceError> {
         caller.may_administer()?;
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         let mut changed = false;
         loop {
-            let known = self.view(stored_settings);
+            let known = self.core.view(stored_settings);
             let next = cluster_settings::next_change_command(
-                self.effective_config().own(),
+                self.core.effective_config().own(),
                 &known,
                 changes,
             );
@@ -49,7 +49,7 @@ impl Service {
                 return Ok((self.settings_here(), changed));
             };
             let is_change = matches!(command, command::Kind::PutSettings(_));
-            match self.try_propose(caller, command).await? {
+            match self.core.try_propose(caller, command).await? {
                 Ok(_) => changed |= is_change,
                 // Another change came first. The loop tries again with the new settings.
                 Err(rejection)

@@ -7,9 +7,9 @@ use libra_proto::admin::AvoidableLimit;
 use libra_proto::registry::{Members, PoolRecord};
 
 use super::avoidable::avoidable_limits;
-use crate::{Caller, ErrorCode, FieldChanges, Role, Service, ServiceError};
+use crate::{Caller, ErrorCode, FieldChanges, PoolService, Role, ServiceError};
 
-impl Service {
+impl PoolService {
     /// Whether the caller may run statements in the pool.
     pub fn may_use_pool(&self, caller: &Caller, pool: &str) -> bool {
         self.check_pool(caller, pool).is_ok()
@@ -25,11 +25,11 @@ impl Service {
             return Ok(());
         };
         let (user, groups) = (identity.user.as_str(), &identity.groups);
-        let by_cluster = self.view(|registry| {
+        let by_cluster = self.core.view(|registry| {
             let members = registry.pool(pool)?.open_to.as_ref()?;
             Some(*members == Members::default() || members.include(user, groups))
         });
-        let in_file = self.inner.options.config.security.pools.get(pool);
+        let in_file = self.core.options.config.security.pools.get(pool);
         let by_file = || in_file.is_none_or(|members| members.include(user, groups));
         if by_cluster.unwrap_or_else(by_file) {
             return Ok(());
@@ -40,15 +40,18 @@ impl Service {
 
     /// Whether this node knows a pool with this name.
     pub fn has_pool(&self, name: &str) -> bool {
-        self.view(|registry| registry.pool(name).is_some())
+        self.core.view(|registry| registry.pool(name).is_some())
     }
 
     /// The pool for the statements of a caller who names no pool. A pool that lists the user takes precedence over a
     /// pool that lists one of the user's groups.
     pub fn default_pool(&self, caller: &Caller) -> String {
-        let (user, groups) = (caller.user().as_str(), self.statement_access(caller).groups);
-        let in_file = self.inner.options.config.scheduler.default_pools.get(user);
-        self.view(|registry| {
+        let (user, groups) = (
+            caller.user().as_str(),
+            self.rights.statement_access(caller).groups,
+        );
+        let in_file = self.core.options.config.scheduler.default_pools.get(user);
+        self.core.view(|registry| {
             let of = |is_member: &dyn Fn(&Members) -> bool| {
                 let mut pools = registry.pools();
                 let pool = pools.find(|pool| pool.default_for.as_ref().is_some_and(is_member));
@@ -68,7 +71,7 @@ impl Service {
 
     /// The pool with its members. A list of members that the registry lacks comes from this node's configuration file.
     pub(crate) fn with_members(&self, pool: &PoolRecord) -> PoolRecord {
-        let config = &self.inner.options.config;
+        let config = &self.core.options.config;
         let open_to = || config.security.pools.get(&pool.name).cloned();
         let default_for = || {
             let pools = config.scheduler.default_pools.iter();
@@ -87,8 +90,8 @@ impl Service {
 
     /// The limits of pools that users can avoid by naming another pool.
     pub(crate) fn avoidable_limits(&self) -> Vec<AvoidableLimit> {
-        let checks_members = self.requires_authentication();
-        let (pools, users): (Vec<_>, Vec<_>) = self.view(|registry| {
+        let checks_members = self.auth.requires_authentication();
+        let (pools, users): (Vec<_>, Vec<_>) = self.core.view(|registry| {
             let users = registry.users().filter(|it| !it.is_disabled());
             (
                 registry.pools().map(|it| self.with_members(it)).collect(),
@@ -123,5 +126,15 @@ impl Service {
             }
         }
         change
+    }
+
+    /// The server group of a pool. An empty name means the caller's default pool.
+    pub(crate) fn group_for(&self, caller: &Caller, pool: &str) -> String {
+        let default = pool.is_empty().then(|| self.default_pool(caller));
+        self.core.view(|registry| {
+            registry
+                .group_of_pool(default.as_deref().unwrap_or(pool))
+                .to_owned()
+        })
     }
 }

@@ -11,7 +11,7 @@ use libra_proto::registry::{
 use libra_raft::registry::{PoolLoad, Registry};
 use serde_json::Value;
 
-use crate::{Allowed, Caller, ErrorCode, FieldChanges, PoolName, Service, ServiceError};
+use crate::{Allowed, Caller, ErrorCode, FieldChanges, PoolName, PoolService, ServiceError};
 
 /// A pool and its load.
 #[derive(Debug, Clone)]
@@ -25,14 +25,16 @@ pub struct PoolSnapshot {
     pub waiting_for_core: u64,
 }
 
-impl Service {
+impl PoolService {
     /// Returns all pools with their load, sorted by name. Only administrators and viewers see the members.
     ///
     /// # Errors
     /// When there is no leader.
     pub async fn pools(&self, caller: &Caller) -> Result<Vec<PoolSnapshot>, ServiceError> {
-        self.catch_up(caller).await?;
-        Ok(self.view(|registry| self.pool_snapshots(registry, caller)))
+        self.core.catch_up(caller).await?;
+        Ok(self
+            .core
+            .view(|registry| self.pool_snapshots(registry, caller)))
     }
 
     pub(crate) fn pool_snapshots(&self, registry: &Registry, caller: &Caller) -> Vec<PoolSnapshot> {
@@ -60,8 +62,10 @@ impl Service {
         change: &FieldChanges,
     ) -> Result<(PoolSnapshot, bool), ServiceError> {
         caller.may_administer()?;
-        self.catch_up(caller).await?;
-        let present = self.view(|registry| registry.pool(name.as_str()).cloned());
+        self.core.catch_up(caller).await?;
+        let present = self
+            .core
+            .view(|registry| registry.pool(name.as_str()).cloned());
         let present = present.unwrap_or_else(|| PoolRecord::named(name.as_str()));
         let (pool, changed) = self.changed_pool(present, change)?;
         // `SeedPools` adds the pool only if it is missing, and says whether it has done so. A check of the registry
@@ -69,12 +73,16 @@ impl Service {
         let seed = command::Kind::SeedPools(SeedPools {
             pools: vec![pool.clone()],
         });
-        let created = match self.propose(caller, seed).await? {
+        let created = match self.core.propose(caller, seed).await? {
             applied::Result::Done(done) => done.changed,
             _ => false,
         };
         // `SeedPools` drops a server group that has just been removed. The second command reports that.
-        if !created || self.view(|it| it.group_of_pool(name.as_str()) != pool.group()) {
+        if !created
+            || self
+                .core
+                .view(|it| it.group_of_pool(name.as_str()) != pool.group())
+        {
             self.commit_change(caller, pool, changed).await?;
         }
         Ok((self.pool_here(name)?, created))
@@ -91,8 +99,10 @@ impl Service {
         change: &FieldChanges,
     ) -> Result<PoolSnapshot, ServiceError> {
         caller.may_administer()?;
-        self.read_index(caller).await?;
-        let present = self.view(|registry| registry.pool(name.as_str()).cloned());
+        self.core.read_index(caller).await?;
+        let present = self
+            .core
+            .view(|registry| registry.pool(name.as_str()).cloned());
         let present = present.ok_or_else(|| ServiceError::unknown_pool(name.as_str()))?;
         let (pool, changed) = self.changed_pool(present, change)?;
         self.commit_change(caller, pool, changed).await?;
@@ -111,8 +121,9 @@ impl Service {
             return Err(ServiceError::invalid_fields(errors));
         }
         if let Some(Value::String(group)) = change.0.get("serverGroup") {
-            let names: Vec<String> =
-                self.view(|it| it.server_group_names().map(str::to_owned).collect());
+            let names: Vec<String> = self
+                .core
+                .view(|it| it.server_group_names().map(str::to_owned).collect());
             if !names.contains(group) {
                 return Err(ServiceError::invalid(
                     "serverGroup",
@@ -137,7 +148,7 @@ impl Service {
         let name = pool.name.clone();
         let pool = Some(pool);
         let put = command::Kind::PutPool(PutPool { pool, changed });
-        let put = self.propose(caller, put).await;
+        let put = self.core.propose(caller, put).await;
         put.map(drop).map_err(|error| not_found(error, &name))
     }
 
@@ -156,7 +167,10 @@ impl Service {
             name: name.as_str().to_owned(),
             paused,
         };
-        let applied = self.propose(caller, command::Kind::PausePool(pause)).await;
+        let applied = self
+            .core
+            .propose(caller, command::Kind::PausePool(pause))
+            .await;
         let applied = applied.map_err(|error| not_found(error, name.as_str()))?;
         let changed = matches!(applied, applied::Result::Done(done) if done.changed);
         Ok((self.pool_here(name)?, changed))
@@ -168,13 +182,13 @@ impl Service {
     /// When there is no such pool, the pool is protected or has statements, or there is no leader.
     pub async fn delete_pool(&self, caller: &Caller, name: &PoolName) -> Result<(), ServiceError> {
         caller.may_administer()?;
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         self.pool_here(name)?;
         let delete = DeletePool {
             name: name.as_str().to_owned(),
         };
         let delete = command::Kind::DeletePool(delete);
-        match self.propose(caller, delete).await {
+        match self.core.propose(caller, delete).await {
             // The pool existed a moment ago, so this or another request has deleted it.
             Err(error)
                 if matches!(
@@ -189,7 +203,7 @@ impl Service {
     }
 
     fn pool_here(&self, name: &PoolName) -> Result<PoolSnapshot, ServiceError> {
-        let found = self.view(|registry| {
+        let found = self.core.view(|registry| {
             let pool = registry.pool(name.as_str())?;
             Some(self.pool_snapshot(
                 registry,
@@ -214,6 +228,20 @@ impl Service {
             load: registry.pool_load(&pool.name),
             running_since_ms: running_since.get(&*pool.name).copied().unwrap_or_default(),
         }
+    }
+
+    /// The number of running statements whose tasks all wait for cores, by pool.
+    pub(crate) fn count_core_waits(&self, registry: &Registry) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::new();
+        for statement in registry.running_statements() {
+            let operation = self
+                .servers
+                .spark_operation(&statement.endpoint, &statement.operation_id);
+            if operation.is_some_and(|it| it.core_wait.is_some()) {
+                *counts.entry(statement.pool.clone()).or_default() += 1;
+            }
+        }
+        counts
     }
 }
 

@@ -4,14 +4,15 @@ use std::future::Future;
 use std::time::Duration;
 
 use libra_actors::ports::RegistryPort as _;
-use libra_proto::registry::{Command, Rejection, RejectionCode, applied, command};
+use libra_proto::registry::{Command, Rejection, RejectionCode, Unreachable, applied, command};
+use libra_proto::types::NodeId;
 use libra_raft::registry::Registry;
 use libra_raft::{Outcome, ProposeError};
 use tokio::time::{Instant, sleep, timeout_at};
 use uuid::Uuid;
 
 use crate::error::rejection::refused;
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{Caller, Core, ErrorCode, ServiceError};
 
 // Pause between two attempts to reach a leader. An election takes ten times as long.
 const RETRY_EVERY: Duration = Duration::from_millis(25);
@@ -34,11 +35,11 @@ pub(crate) async fn wait_for_leader(
     Ok(())
 }
 
-impl Service {
+impl Core {
     /// Returns a caller without a name, for a request that arrived at `arrival`. The deadline is counted from this
     /// time.
     pub fn caller(&self, arrival: Instant) -> Caller {
-        Caller::anonymous(arrival + self.inner.options.leader_wait)
+        Caller::anonymous(arrival + self.options.leader_wait)
     }
 
     /// Returns the same caller with a new deadline, counted from now. For calls that had to wait for something else
@@ -46,7 +47,7 @@ impl Service {
     pub(crate) fn with_new_deadline(&self, caller: &Caller) -> Caller {
         caller
             .clone()
-            .with_leader_deadline(Instant::now() + self.inner.options.leader_wait)
+            .with_leader_deadline(Instant::now() + self.options.leader_wait)
     }
 
     /// Index of the newest log entry that this node has applied.
@@ -57,11 +58,11 @@ impl Service {
     /// Current registry time, in milliseconds since the Unix epoch. It also advances while nothing is committed,
     /// unlike the clock inside the registry.
     pub fn now_ms(&self) -> u64 {
-        self.inner.registry.now_ms()
+        self.registry.now_ms()
     }
 
     pub(crate) fn view<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
-        self.inner.registry.view(read)
+        self.registry.view(read)
     }
 
     /// Waits until this node has applied every change that any node acknowledged before. Returns at once if the
@@ -75,7 +76,7 @@ impl Service {
 
     pub async fn read_index(&self, caller: &Caller) -> Result<(), ServiceError> {
         let until = caller.leader_deadline();
-        let attempt = || self.inner.registry.handle.read_index();
+        let attempt = || self.registry.handle.read_index();
         let reached = repeat_until(until, Duration::ZERO, attempt, |_| true).await;
         match reached {
             Some(Ok(_)) => Ok(()),
@@ -105,7 +106,7 @@ impl Service {
         kind: command::Kind,
     ) -> Result<bool, ServiceError> {
         let applied = self.propose(caller, kind).await?;
-        self.inner.registry.handle.wait_applied_by_all().await;
+        self.registry.handle.wait_applied_by_all().await;
         Ok(matches!(applied, applied::Result::Done(done) if done.changed))
     }
 
@@ -118,16 +119,11 @@ impl Service {
     ) -> Result<Result<applied::Result, Rejection>, ServiceError> {
         let until = caller.leader_deadline();
         // Without a leader nothing is proposed, so the error can say that nothing has changed.
-        wait_for_leader(until, || self.inner.registry.handle.leader().is_some()).await?;
+        wait_for_leader(until, || self.registry.handle.leader().is_some()).await?;
         let mut in_doubt = false;
         let mut disk_full = false;
         let command = self.command(caller, kind);
-        let attempt = || {
-            self.inner
-                .registry
-                .handle
-                .propose_by(command.clone(), until)
-        };
+        let attempt = || self.registry.handle.propose_by(command.clone(), until);
         let answered = repeat_until(until, GRACE, attempt, |error: &ProposeError| {
             disk_full = matches!(error, ProposeError::DiskFull { .. });
             match error.outcome() {
@@ -173,8 +169,19 @@ impl Service {
             client: caller.client.clone(),
             proxy: caller.proxy().map_or_else(String::new, ToString::to_string),
             may_use_reserve: caller.may_use_reserve(),
-            ..self.inner.registry.command(kind)
+            ..self.registry.command(kind)
         }
+    }
+
+    /// The leader of the cluster, as far as this node knows.
+    pub fn leader(&self) -> Option<NodeId> {
+        self.registry.handle.leader()
+    }
+
+    /// Returns the Spark endpoints that some node cannot reach, according to the nodes' own reports.
+    pub(crate) fn unreachable(&self) -> Vec<Unreachable> {
+        let watch = self.options.watch.as_ref();
+        watch.map(|watch| watch.unreachable()).unwrap_or_default()
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod consensus;
+mod session_limit;
 pub(crate) mod waits;
 
 use std::collections::BTreeMap;

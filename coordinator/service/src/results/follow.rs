@@ -3,6 +3,7 @@
 //! Clients can read such a result from any node. The rows come from the node that runs the statement. If that node
 //! dies, the remaining rows come from the session's next owner.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +17,9 @@ use libra_storage::{
 };
 use tokio::time::sleep;
 
-use crate::{Caller, OpenResult, Service, ServiceError, StatementSnapshot, Waiter, unreadable};
+use crate::{
+    Caller, OpenResult, ResultService, ServiceError, StatementSnapshot, Waiter, unreadable,
+};
 
 /// Pause before the next request for rows, if a node did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -37,7 +40,7 @@ enum Source {
 }
 
 struct Follower {
-    service: Service,
+    service: Arc<ResultService>,
     job: JobId,
     format: DownloadFormat,
     waiter: Waiter,
@@ -46,35 +49,31 @@ struct Follower {
     download: Option<GrowingDownload>,
 }
 
-impl Service {
+impl ResultService {
     /// Streams a statement's result: first the rows that exist already, then the others as they arrive. The stream
     /// ends with an error if the statement fails.
     ///
     /// # Errors
     /// When there is no such statement, it has failed, the caller may not read its result, or there is no leader.
     pub async fn follow(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
         job: JobId,
         session: Option<&SessionId>,
         format: DownloadFormat,
     ) -> Result<impl Stream<Item = Result<Bytes, ServiceError>> + Send + use<>, ServiceError> {
-        let statement = self.statement(caller, job, session).await?;
+        let statement = self.statements.statement(caller, job, session).await?;
         caller.may_read_result(&statement)?;
-        self.audit_result_read(caller, &statement);
+        self.core.audit_result_read(caller, &statement);
         // The session can get another owner, which then runs the statement. So the waiter also watches the session.
         let owned_by = statement.record.session_id.parse().ok();
         let mut follower = Follower {
             service: self.clone(),
             job,
             format,
-            waiter: self.inner.waiters.waiter(job, owned_by.as_ref()),
+            waiter: self.core.waiters.waiter(job, owned_by.as_ref()),
             source: Source::Pending,
-            download: Some(GrowingDownload::new(
-                self.inner.results.clone(),
-                job,
-                format,
-            )),
+            download: Some(GrowingDownload::new(self.core.results.clone(), job, format)),
         };
         follower.update_source(&statement).await?;
         let parts = stream::try_unfold(follower, |mut follower| async {
@@ -130,7 +129,7 @@ impl Follower {
     }
 
     async fn refresh_source(&mut self) -> Result<(), ServiceError> {
-        let statement = self.service.local_statement(self.job, None)?;
+        let statement = self.service.statements.local_statement(self.job, None)?;
         self.update_source(&statement).await
     }
 
@@ -144,7 +143,7 @@ impl Follower {
             && !is_known
             && let Some(download) = &self.download
         {
-            let results = self.service.inner.results.clone();
+            let results = self.service.core.results.clone();
             let segments = segments(results, statement.owner, self.job, download.position());
             self.source = Source::Growing(statement.owner, segments);
         }

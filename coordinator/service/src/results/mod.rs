@@ -14,7 +14,7 @@ use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_storage::{Column, ReadError, ResultReader, render};
 use prost::Message;
 
-use crate::{Caller, ErrorCode, Service, ServiceError, StatementSnapshot};
+use crate::{Caller, ErrorCode, ResultService, ServiceError, StatementSnapshot};
 
 /// A result that is open for reading.
 #[derive(Debug, Clone)]
@@ -73,7 +73,7 @@ impl StatementSnapshot {
     }
 }
 
-impl Service {
+impl ResultService {
     /// Opens the result of a statement.
     ///
     /// # Errors
@@ -85,14 +85,14 @@ impl Service {
         job: JobId,
         session: Option<&SessionId>,
     ) -> Result<OpenResult, ServiceError> {
-        let found = self.statement(caller, job, session).await?;
+        let found = self.statements.statement(caller, job, session).await?;
         self.open_result(caller, &found).await
     }
 
     /// Returns the ids of the nodes that can serve a result, for display. Small results are in the registry, so all
     /// nodes can serve them.
     pub fn holders(&self, result: &ResultManifest) -> Vec<u64> {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let nodes = registry.nodes().filter(|node| holds_result(node, result));
             nodes.map(|node| node.node_id).collect()
         })
@@ -110,9 +110,9 @@ impl Service {
         result: Option<&ResultManifest>,
         called: Option<&str>,
     ) -> Vec<String> {
-        let me = self.inner.options.node_id.0;
+        let me = self.core.options.node_id.0;
         let address = |node: &NodeRecord| Some(node.flight.split_once("://")?.1.to_owned());
-        self.view(|registry| {
+        self.core.view(|registry| {
             let here = registry.node(NodeId(me)).and_then(address);
             let is_reached = here
                 .zip(called)
@@ -131,7 +131,7 @@ impl Service {
         })
     }
 
-    /// Opens the result of a statement that the caller has already read, for example with [`Self::statement`].
+    /// Opens the result of a statement that the caller has already read, for example with [`crate::StatementService::statement`].
     ///
     /// # Errors
     /// When the caller may not read the result, the statement has not ended or has no result, or the result cannot be
@@ -143,7 +143,7 @@ impl Service {
     ) -> Result<OpenResult, ServiceError> {
         caller.may_read_result(found)?;
         let opened = self.open(found).await?;
-        self.audit_result_read(caller, found);
+        self.core.audit_result_read(caller, found);
         Ok(opened)
     }
 
@@ -183,7 +183,7 @@ impl Service {
                 return Err(lost(job));
             }
             Some((stored_by, manifest)) => {
-                let opened = self.inner.results.reader(stored_by, manifest).await;
+                let opened = self.core.results.reader(stored_by, manifest).await;
                 Some(opened.map_err(|error| unreadable(job, error))?)
             }
         };

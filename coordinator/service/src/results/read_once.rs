@@ -13,7 +13,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::results::follow::segments;
-use crate::{Caller, ErrorCode, Service, ServiceError, StatementSnapshot, unreadable};
+use crate::{Caller, ErrorCode, ResultService, ServiceError, StatementSnapshot, unreadable};
 
 /// A timeout of one year, which is longer than any statement runs.
 const FOR_EVER: Duration = Duration::from_secs(31_536_000);
@@ -30,7 +30,7 @@ pub struct OneTimeResult {
     is_over: bool,
 }
 
-impl Service {
+impl ResultService {
     /// Returns the columns of a result that can be read only once, and its schema as an Arrow message. The client can
     /// still read all rows afterwards.
     ///
@@ -61,7 +61,7 @@ impl Service {
         statement: &StatementSnapshot,
     ) -> Result<OneTimeResult, ServiceError> {
         let reading = self.start_reading(caller, statement, true).await?;
-        self.audit_result_read(caller, statement);
+        self.core.audit_result_read(caller, statement);
         Ok(reading)
     }
 
@@ -72,7 +72,7 @@ impl Service {
         passes_rest: bool,
     ) -> Result<OneTimeResult, ServiceError> {
         caller.may_read_result(statement)?;
-        let (job, results) = (statement.job(), self.inner.results.clone());
+        let (job, results) = (statement.job(), self.core.results.clone());
         let mut download = GrowingDownload::new(results.clone(), job, DownloadFormat::Arrow);
         let position = ReadPosition {
             passes_rest,
@@ -82,7 +82,7 @@ impl Service {
         let first = tokio::select! {
             segment = segments.next() => segment.flatten(),
             // The statement has ended, so no more rows will come.
-            ended = self.until_ended(job, None, Instant::now() + FOR_EVER) => {
+            ended = self.statements.until_ended(job, None, Instant::now() + FOR_EVER) => {
                 ended?;
                 None
             }

@@ -11,7 +11,7 @@ use libra_proto::types::{EVERYONE, Naming};
 use super::reasons::{Sources, gives};
 use crate::auth::rights::owners_of;
 use crate::caller::forbidden;
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, RightsService, ServiceError};
 
 const NO_OWNERS: &str =
     "No Spark server tells the owners now, so rights by ownership are missing here";
@@ -47,7 +47,7 @@ pub struct ObjectRights {
     pub may_manage: bool,
 }
 
-impl Service {
+impl RightsService {
     /// Says what a user may do, and why.
     ///
     /// # Errors
@@ -61,7 +61,7 @@ impl Service {
         let user = question.user.strip_prefix("user:").unwrap_or(question.user);
         let object = object_of(&question)?;
         let right = question.right.and(object.as_ref()).map(Grant::right);
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let (owners, mut warnings) = match &object {
             Some(object) => self.owners_or_warning(object).await,
             None if question.skips_search || !caller.sees(user) => Default::default(),
@@ -86,7 +86,7 @@ impl Service {
         });
         let grants = grants.into_iter().filter_map(|it| it.grant).collect();
         let reasons = Sources::new(self.rights_are_on(), owners, grants).reasons(user, &access);
-        let is_disabled = self.view(|registry| registry.is_disabled(user));
+        let is_disabled = self.core.view(|registry| registry.is_disabled(user));
         let is_certain = warnings.is_empty() || !reasons.is_empty() || is_disabled;
         warnings.extend(
             self.doubt_about(user)
@@ -111,7 +111,7 @@ impl Service {
     ) -> Result<ObjectRights, ServiceError> {
         let object = Grant::parse(Right::Select.label(), name, EVERYONE, Naming::Sql)
             .map_err(|error| ServiceError::invalid("name", name, error.allowed))?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let in_catalog = self.catalog_object(&object).await;
         let owners = owners_of(in_catalog.as_ref());
         let may_manage = self.may_manage(caller, &object, &owners);
@@ -145,7 +145,7 @@ impl Service {
 
     /// Says why a user can use no right. `None` for a known user who is not disabled.
     pub(super) fn doubt_about(&self, user: &str) -> Option<String> {
-        if self.view(|registry| registry.is_disabled(user)) {
+        if self.core.view(|registry| registry.is_disabled(user)) {
             return Some(format!("{user} is disabled, and can use no right"));
         }
         let to = user.to_owned();
@@ -156,7 +156,7 @@ impl Service {
     }
 
     pub(super) fn granted(&self, is_wanted: impl Fn(&Grant) -> bool) -> Vec<GrantRecord> {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let granted = registry.grants().filter(|it| !it.is_missing);
             granted
                 .filter(|it| it.grant.as_ref().is_some_and(&is_wanted))
@@ -166,7 +166,7 @@ impl Service {
     }
 
     fn reasons_of_all_users(&self, sources: &Sources) -> Vec<(String, Vec<Reason>)> {
-        let users: BTreeSet<String> = self.view(|registry| {
+        let users: BTreeSet<String> = self.core.view(|registry| {
             let users = registry
                 .users()
                 .map(|it| &it.user)
@@ -195,7 +195,7 @@ impl Service {
 
     async fn owned_or_warnings(&self, caller: &Caller, user: &str) -> (Vec<Grant>, Vec<String>) {
         // A search takes no slot, so it shares the limit of other queries of the catalog.
-        let Ok(_permit) = self.inner.name_queries.try_acquire() else {
+        let Ok(_permit) = self.core.name_queries.try_acquire() else {
             return (Vec::new(), vec![NO_OWNERS.to_owned()]);
         };
         let servers = self.server_for_each_catalog().await;

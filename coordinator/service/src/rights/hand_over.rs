@@ -14,7 +14,7 @@ use libra_storage::texts;
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, RightsService, ServiceError};
 
 /// How long one server may take. It waits for the lock of each table.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
@@ -30,7 +30,7 @@ fn add_row(outcome: &mut HandOverResponse, row: String) {
     }
 }
 
-impl Service {
+impl RightsService {
     /// Gives the schemas, tables and views of `from` to `to`, and also the grants of `OWN`. A second call does what the
     /// first one has left.
     ///
@@ -43,7 +43,7 @@ impl Service {
         to: &str,
     ) -> Result<HandOverResponse, ServiceError> {
         caller.may_administer()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         self.check_hand_over(from, to)?;
         let owned = self.granted(|it| it.right() == Right::Own && it.to == from);
         let old: Vec<Grant> = owned.into_iter().filter_map(|it| it.grant).collect();
@@ -57,7 +57,7 @@ impl Service {
                 .await?;
         }
         // Spark's changes stay if the caller goes away before the second line is written.
-        self.audit_action(
+        self.core.audit_action(
             caller,
             "hand-over-started",
             [("from", json!(from)), ("to", json!(to))],
@@ -72,13 +72,17 @@ impl Service {
             ("to", json!(to)),
             ("objects", json!(outcome.objects)),
         ];
-        self.audit_action(caller, "handed-over", fields);
+        self.core.audit_action(caller, "handed-over", fields);
         if old.is_empty() {
             return Ok(outcome);
         }
         if outcome.failures.is_empty() {
-            self.propose_grants(&self.with_new_deadline(caller), old, GrantChange::Revoke)
-                .await?;
+            self.propose_grants(
+                &self.core.with_new_deadline(caller),
+                old,
+                GrantChange::Revoke,
+            )
+            .await?;
         } else {
             let kept = format!(
                 "{from} also keeps the grants of OWN until all is handed over, because views may need them"
@@ -120,7 +124,7 @@ impl Service {
             ));
         }
         if !servers.is_empty() {
-            outcome.warnings = self.view(|registry| {
+            outcome.warnings = self.core.view(|registry| {
                 let idle = registry.server_group_names().filter(|it| registry.is_elastic(it) && registry.launched_in(it).next().is_none());
                 idle.map(|it| format!("The group {it} has no server now. If it has a catalog of its own, run there: {sql}")).collect()
             });
@@ -168,7 +172,7 @@ impl Service {
 
     /// Sentences about the tables that none of these servers may have.
     pub(super) fn unreached_catalogs(&self, servers: &[Client]) -> Vec<String> {
-        let names = self.inner.options.endpoints.names();
+        let names = self.core.options.endpoints.names();
         if names.is_empty() {
             return vec!["No shared Spark server runs, and only Spark knows the owners".to_owned()];
         }
@@ -181,7 +185,7 @@ impl Service {
     }
 
     fn has_tables_of(&self, servers: &[Client], other: &str) -> bool {
-        let endpoints = &self.inner.options.endpoints;
+        let endpoints = &self.core.options.endpoints;
         let catalog = endpoints.catalog(other);
         let mut names = servers.iter().map(|it| it.endpoint().name());
         names.any(|name| name == other || (catalog.is_some() && endpoints.catalog(name) == catalog))

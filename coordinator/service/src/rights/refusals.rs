@@ -4,7 +4,7 @@ use libra_proto::registry::{Grant, ObjectKind, StatementRecord};
 use libra_proto::sql::quoted;
 
 use crate::auth::rights::GrantIndex;
-use crate::{Caller, Service};
+use crate::{Caller, RightsService};
 
 /// A right that a statement has lacked.
 #[derive(Debug, Clone)]
@@ -14,7 +14,7 @@ pub struct LackedRight {
     pub is_granted: bool,
 }
 
-impl Service {
+impl RightsService {
     /// The rights that a statement's error asks for. A user can put any text into an error, so a right counts only if
     /// the registry has it too: as missing, or as granted since.
     pub async fn lacked_rights(
@@ -30,7 +30,7 @@ impl Service {
             return Vec::new();
         };
         self.fetch_missing_rights().await;
-        self.view(|registry| {
+        self.core.view(|registry| {
             let index = GrantIndex::new(registry);
             let grants = registry.grants().filter_map(|it| it.grant.as_ref());
             let asked = grants.filter(|it| caller.sees(&it.to) && asks_for(&error.message, it));

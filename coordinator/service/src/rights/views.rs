@@ -8,7 +8,7 @@ use libra_proto::admin::{Promise, PromiseState};
 use libra_proto::registry::UserRecord;
 use libra_raft::registry::Registry;
 
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, RightsService, ServiceError};
 
 const PROMISE: &str = "Views work for their readers";
 /// How long Spark may search its catalogs. `doctor` must end within its timeout.
@@ -25,14 +25,14 @@ struct Leaver {
     has_valid_token: bool,
 }
 
-impl Service {
+impl RightsService {
     /// Reports the views of disabled users and of former administrators. Empty while rights are not on.
     ///
     /// # Errors
     /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn views_at_risk(&self, caller: &Caller) -> Result<Vec<Promise>, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let leavers = self.leavers();
         if leavers.is_empty() || !self.rights_are_on() {
             return Ok(Vec::new());
@@ -63,8 +63,11 @@ impl Service {
     }
 
     fn leavers(&self) -> BTreeMap<String, Leaver> {
-        let (admins, now_ms) = (&self.options().config.security.admins, self.now_ms());
-        self.view(|registry| {
+        let (admins, now_ms) = (
+            &self.core.options().config.security.admins,
+            self.core.now_ms(),
+        );
+        self.core.view(|registry| {
             let mut tokens: BTreeMap<&str, (bool, bool)> = BTreeMap::new();
             for token in registry.tokens() {
                 let (has_admin, has_valid) = tokens.entry(&token.user).or_default();
@@ -87,13 +90,16 @@ impl Service {
 
     /// Those of `users` whose views have an administrator's rights. Empty while rights are not on.
     pub(crate) fn admins_among(&self, users: &[String]) -> Vec<String> {
-        let (admins, is_on) = (&self.options().config.security.admins, self.rights_are_on());
+        let (admins, is_on) = (
+            &self.core.options().config.security.admins,
+            self.rights_are_on(),
+        );
         let is_admin = |registry: &Registry, name: &str| {
             registry
                 .user(name)
                 .is_some_and(|it| it.access(admins).is_admin)
         };
-        self.view(|registry| {
+        self.core.view(|registry| {
             users
                 .iter()
                 .filter(|it| is_on && is_admin(registry, it))

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use libra_config::{BatchKey, Launch, Spark, ignored_commit_protocol};
 use libra_proto::types::is_job_property;
 
-use crate::{Caller, FieldError, Service};
+use crate::{Caller, FieldError, SessionService};
 
 const FIXED: &str = include_str!("fixed_conf.txt");
 const FIXED_PREFIXES: [&str; 17] = [
@@ -44,34 +44,42 @@ pub(crate) fn is_fixed_conf(key: &str) -> bool {
         || FIXED.lines().any(|line| line == key)
 }
 
+/// Whether Spark reads this setting of a session only when the session's server is launched.
+pub(crate) fn is_launch_key(key: &str) -> bool {
+    key.starts_with("spark.") && (is_fixed_conf(key) || !key.starts_with("spark.sql."))
+}
+
 /// Maximum length of a line that names ignored settings, in characters. The registry keeps these lines.
 const MAX_NOTE_CHARS: usize = 4_096;
 
-/// Removes the settings that a session of a Livy or Thrift client ignores, and returns lines that say why. These clients
-/// bring the settings of their former cluster, so their sessions must start with those.
-pub fn without_ignored(
-    service: &Service,
-    caller: &Caller,
-    pool: &str,
-    mut conf: BTreeMap<String, String>,
-) -> (BTreeMap<String, String>, Vec<String>) {
-    let config = service.config();
-    let launch = service
-        .is_exclusive(&service.group_for(caller, pool))
-        .then_some(&config.spark.launch);
-    let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    conf.retain(|key, value| {
-        let reason = why_ignored(launch, key, value);
-        if let Some(reason) = reason {
-            ignored.entry(reason).or_default().push(key.clone());
-        }
-        reason.is_none()
-    });
-    let notes = ignored.into_iter().map(|(reason, keys)| {
-        let line = format!("Ignored, because {reason}: {}", keys.join(", "));
-        line.chars().take(MAX_NOTE_CHARS).collect()
-    });
-    (conf, notes.collect())
+impl SessionService {
+    /// Removes the settings that a session of a Livy or Thrift client ignores, and returns lines that say why. These clients
+    /// bring the settings of their former cluster, so their sessions must start with those.
+    pub fn without_ignored(
+        &self,
+        caller: &Caller,
+        pool: &str,
+        mut conf: BTreeMap<String, String>,
+    ) -> (BTreeMap<String, String>, Vec<String>) {
+        let config = self.core.config();
+        let launch = self
+            .servers
+            .is_exclusive(&self.pools.group_for(caller, pool))
+            .then_some(&config.spark.launch);
+        let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        conf.retain(|key, value| {
+            let reason = why_ignored(launch, key, value);
+            if let Some(reason) = reason {
+                ignored.entry(reason).or_default().push(key.clone());
+            }
+            reason.is_none()
+        });
+        let notes = ignored.into_iter().map(|(reason, keys)| {
+            let line = format!("Ignored, because {reason}: {}", keys.join(", "));
+            line.chars().take(MAX_NOTE_CHARS).collect()
+        });
+        (conf, notes.collect())
+    }
 }
 
 /// `None` if the setting counts, or is refused.

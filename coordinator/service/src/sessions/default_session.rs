@@ -11,12 +11,12 @@ use libra_proto::types::{DEFAULT_GROUP, SessionId, UserName};
 use libra_raft::registry::{Registry, SHARED_SESSION, default_session_name};
 
 use crate::sessions::names::{name_for, names_default, session_id_of};
-use crate::{Caller, ErrorCode, Service, ServiceError, SessionSnapshot};
+use crate::{Caller, ErrorCode, ServiceError, SessionService, SessionSnapshot};
 
-impl Service {
+impl SessionService {
     /// Whether each user has a session `default` of their own.
     pub fn has_default_per_user(&self) -> bool {
-        self.view(Registry::default_session) == DefaultSession::PerUser
+        self.core.view(Registry::default_session) == DefaultSession::PerUser
     }
 
     /// Whether a statement of this server group can be sent to `id`. Callers without a login see the registry's id of
@@ -46,13 +46,14 @@ impl Service {
         };
         let may_create =
             name.as_str() == SHARED_SESSION && caller.may_run().is_ok() && !caller.accepts_stale;
-        if !may_create || !self.view(|registry| names_default(registry, name)) {
+        if !may_create || !self.core.view(|registry| names_default(registry, name)) {
             return Err(error);
         }
         let Some(create) = self.default_session_command(caller, DEFAULT_GROUP)? else {
             return Err(error);
         };
         match self
+            .core
             .propose(caller, command::Kind::CreateSession(create))
             .await
         {
@@ -72,7 +73,7 @@ impl Service {
         caller: &Caller,
         submit: &mut Submit,
     ) -> Result<(), ServiceError> {
-        let group = self.group_for(caller, &submit.pool);
+        let group = self.pools.group_for(caller, &submit.pool);
         let create = self.default_session_command(caller, &group)?;
         let shared = default_session_name(&group);
         let own = session_id_of(&caller.user, &shared)
@@ -98,7 +99,8 @@ impl Service {
             session
                 .is_none_or(|it| matches!(it.state(), SessionState::Closing | SessionState::Closed))
         };
-        let (id, user, timeout) = match self.view(|it| (it.default_session(), is_missing(it))) {
+        let (id, user, timeout) = match self.core.view(|it| (it.default_session(), is_missing(it)))
+        {
             (DefaultSession::PerUser, _) => {
                 let id = session_id_of(&caller.user, &name);
                 let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;

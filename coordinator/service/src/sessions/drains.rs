@@ -8,7 +8,7 @@ use libra_proto::types::{SessionId, parked_endpoint};
 use tokio::time::{Instant, timeout_at};
 
 use crate::sessions::losses::reasons_to_stay;
-use crate::{Caller, Service};
+use crate::{Caller, SessionService};
 
 /// The owner of a session looks for possible moves every 250 ms, so it gets four tries.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -20,7 +20,7 @@ pub fn can_move_while_busy(session: &SessionRecord) -> bool {
     incarnation.is_some_and(|it| it.remembers_operations && supports_operation_status(it))
 }
 
-impl Service {
+impl SessionService {
     /// Gives an idle session up to a second to leave a drained server, unless it [`can_move_while_busy`]. Without this
     /// wait, a client that never pauses would keep a drained server running. Call it before a statement is accepted.
     pub async fn wait_for_drain(&self, caller: &Caller, session: &SessionId) {
@@ -28,14 +28,14 @@ impl Service {
             return;
         }
         let until = Instant::now() + MAX_WAIT.min(caller.time_left() / 2);
-        let mut waiter = self.inner.waiters.session_waiter(session);
+        let mut waiter = self.core.waiters.session_waiter(session);
         while self.is_about_to_leave(session)
             && matches!(timeout_at(until, waiter.changed()).await, Ok(Ok(())))
         {}
     }
 
     fn is_about_to_leave(&self, id: &SessionId) -> bool {
-        let idle = self.view(|registry| {
+        let idle = self.core.view(|registry| {
             let session = registry.session(id)?;
             let needs_pause = registry.is_being_emptied(registry.server(&session.endpoint)?)
                 && session.state() == SessionState::Open
@@ -43,11 +43,13 @@ impl Service {
             (needs_pause && registry.counts(id).running == 0).then(|| session.clone())
         });
         idle.is_some_and(|session| {
-            let (config, endpoints) = (self.config(), &self.inner.options.endpoints);
+            let (config, endpoints) = (self.core.config(), &self.core.options.endpoints);
             let next = endpoints.other_than(&session.endpoint, &[]);
             // A parked session would need a new server for the statement.
             next.is_some_and(|it| it != parked_endpoint(session.group()))
-                && self.view(|it| reasons_to_stay(it, &config, &session).is_empty())
+                && self
+                    .core
+                    .view(|it| reasons_to_stay(it, &config, &session).is_empty())
         })
     }
 }

@@ -10,7 +10,7 @@ use libra_proto::registry::{SessionRecord, SessionStateRecord, StatementRecord};
 use libra_proto::types::{CACHE_OBJECT, JobId, LOST_OBJECT};
 use libra_raft::registry::Registry;
 
-use crate::Service;
+use crate::SessionService;
 
 /// The plug-in puts this before a value whose key is in its shared folder.
 const ENCRYPTED: &str = "encrypted:";
@@ -123,10 +123,11 @@ pub(crate) fn blocked_sessions(
     blocked.collect()
 }
 
-impl Service {
+impl SessionService {
     /// The sessions that do not leave a server, because they would lose something.
     pub fn blocked_sessions(&self, endpoint: &str) -> Vec<BlockedSession> {
-        let config = self.config();
-        self.view(|registry| blocked_sessions(registry, &config, endpoint))
+        let config = self.core.config();
+        self.core
+            .view(|registry| blocked_sessions(registry, &config, endpoint))
     }
 }

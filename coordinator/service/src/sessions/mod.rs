@@ -1,11 +1,13 @@
 //! Use cases: create, read and close sessions.
 
+pub(crate) mod clients;
 pub(crate) mod conf;
 pub(crate) mod default_session;
 pub(crate) mod drains;
 pub(crate) mod losses;
 pub(crate) mod moves;
 pub(crate) mod names;
+mod thrift;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,15 +16,16 @@ use std::time::Duration;
 use libra_config::Spark;
 use libra_proto::admin;
 use libra_proto::registry::{
-    CloseSession, Mode, Rejection, SessionRecord, SessionState, applied, command,
+    CloseSession, CreateSession, Mode, SessionRecord, SessionState, applied, command,
 };
-use libra_proto::types::{NodeId, SessionId};
+use libra_proto::types::{NodeId, SessionId, UserName, stored_group};
 use libra_raft::registry::{Registry, SHARED_SESSION, is_shared_default, session_key};
+use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 use crate::sessions::conf::check_conf;
 use crate::snapshots::shown_state;
-use crate::{Caller, ErrorCode, FieldError, Limit, Service, ServiceError, SessionSnapshot};
+use crate::{Caller, ErrorCode, FieldError, ServiceError, SessionService, SessionSnapshot};
 
 /// Parameters of a new session.
 #[derive(Debug, Clone)]
@@ -72,18 +75,12 @@ pub struct SessionPage {
 }
 
 const MAX_TIMEOUT_MINUTES: u64 = 527_040;
-/// Maximum number of session ids in an error message.
-const MAX_SHOWN_SESSIONS: usize = 5;
-/// The retry delay that is advised to clients if there are too many sessions and none will close automatically.
-const SESSION_RETRY_SECONDS: u64 = 10;
-/// Idle sessions are closed by a periodic check, at most this long after their timeout.
-const MAX_CLOSING_DELAY: Duration = Duration::from_secs(1);
 
-impl Service {
+impl SessionService {
     /// Whether the id of the first session after `before` matches, whoever its user is. Only for the audit log: the
     /// client must not learn the answer.
     pub fn next_session_matches(&self, before: &SessionId, matches: impl Fn(&str) -> bool) -> bool {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let next = registry.sessions_after(Some(before)).next();
             next.is_some_and(|it| matches(&it.session_id))
         })
@@ -98,7 +95,7 @@ impl Service {
         caller: &Caller,
         new: NewSession,
     ) -> Result<SessionSnapshot, ServiceError> {
-        self.create_session_in(caller, &self.group_for(caller, ""), new)
+        self.create_session_in(caller, &self.pools.group_for(caller, ""), new)
             .await
     }
 
@@ -109,10 +106,13 @@ impl Service {
         new: NewSession,
     ) -> Result<SessionSnapshot, ServiceError> {
         caller.may_run()?;
-        self.refuse_while_draining()?;
-        let config = self.config();
-        validate(&new, self.is_exclusive(group).then_some(&config.spark))?;
-        self.check_locked_settings(caller, new.conf.keys())?;
+        self.core.refuse_while_draining()?;
+        let config = self.core.config();
+        validate(
+            &new,
+            self.servers.is_exclusive(group).then_some(&config.spark),
+        )?;
+        self.rights.check_locked_settings(caller, new.conf.keys())?;
         if self.mode(caller).await? != Mode::Isolated {
             return Err(ServiceError::mode_shared());
         }
@@ -127,7 +127,7 @@ impl Service {
         let mut has_waited = false;
         let applied = loop {
             let kind = command::Kind::CreateSession(create.clone());
-            match self.propose(caller, kind).await {
+            match self.core.propose(caller, kind).await {
                 // The session is closing, or has been closed since the proposal. Once it is closed, it can be opened
                 // again.
                 Err(error)
@@ -144,7 +144,7 @@ impl Service {
                 }
                 // The endpoint was drained or removed after it was chosen. So another one is chosen.
                 Err(error) if error.code == ErrorCode::EndpointNotFound => {
-                    if !self.place(&mut create)? {
+                    if !self.servers.place(&mut create)? {
                         return Err(error);
                     }
                 }
@@ -152,9 +152,9 @@ impl Service {
             }
         };
         match applied {
-            applied::Result::Session(record) => {
-                Ok(self.view(|registry| self.session_snapshot(registry, &record)))
-            }
+            applied::Result::Session(record) => Ok(self
+                .core
+                .view(|registry| self.session_snapshot(registry, &record))),
             _ => Err(ServiceError::internal(
                 "the session was created, but the registry returned no result",
             )),
@@ -170,7 +170,7 @@ impl Service {
         caller: &Caller,
         id: &SessionId,
     ) -> Result<SessionSnapshot, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let found = self.session_here(&self.resolve_session(caller, id));
         let mut session = found.map_err(|_| self.unknown_session(id))?;
         if !caller.sees_session(&session.record) {
@@ -183,14 +183,14 @@ impl Service {
     }
 
     fn is_live(&self, id: &SessionId) -> bool {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let session = registry.session(id);
             session.is_some_and(|session| session.state().is_live())
         })
     }
 
     pub(crate) fn is_closing(&self, id: &SessionId) -> bool {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let session = registry.session(id);
             session.is_some_and(|session| session.state() == SessionState::Closing)
         })
@@ -200,7 +200,7 @@ impl Service {
     /// belongs to somebody else.
     pub(crate) fn unknown_session(&self, id: &SessionId) -> ServiceError {
         let error = ServiceError::unknown_session(id);
-        if self.view(|registry| registry.session(id).is_some()) {
+        if self.core.view(|registry| registry.session(id).is_some()) {
             error.hidden()
         } else {
             error
@@ -208,7 +208,7 @@ impl Service {
     }
 
     pub(crate) fn session_here(&self, id: &SessionId) -> Result<SessionSnapshot, ServiceError> {
-        let found = self.view(|registry| {
+        let found = self.core.view(|registry| {
             let record = registry.session(id)?;
             Some(self.session_snapshot(registry, record))
         });
@@ -227,8 +227,8 @@ impl Service {
         after: Option<&SessionId>,
         limit: usize,
     ) -> Result<SessionPage, ServiceError> {
-        self.catch_up(caller).await?;
-        Ok(self.view(|registry| {
+        self.core.catch_up(caller).await?;
+        Ok(self.core.view(|registry| {
             let matching = |after| {
                 let sessions = registry.sessions_after(after);
                 sessions.filter(|record| {
@@ -264,8 +264,8 @@ impl Service {
         skipped: usize,
         limit: usize,
     ) -> Result<(Vec<SessionSnapshot>, usize), ServiceError> {
-        self.catch_up(caller).await?;
-        Ok(self.view(|registry| {
+        self.core.catch_up(caller).await?;
+        Ok(self.core.view(|registry| {
             let mut all: Vec<_> = registry.sessions_after(None).collect();
             all.retain(|it| is_listed(registry, caller, it) && filter.matches(registry, it));
             all.sort_by_cached_key(|it| {
@@ -284,7 +284,7 @@ impl Service {
     /// Returns the settings of a session that has ended; `None` for live and unknown sessions. A new statement opens
     /// an ended session again, with these settings.
     pub(crate) fn earlier_conf(&self, id: &SessionId) -> Option<BTreeMap<String, String>> {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let earlier = registry.session(id);
             earlier
                 .filter(|session| !session.state().is_live())
@@ -356,7 +356,7 @@ impl Service {
             by_its_user: !as_operator && found.record.user == caller.user.as_str(),
         };
         let kind = command::Kind::CloseSession(close);
-        match self.propose(caller, kind).await {
+        match self.core.propose(caller, kind).await {
             Err(error)
                 if matches!(
                     error.code,
@@ -369,70 +369,56 @@ impl Service {
         }
     }
 
-    /// The error for too many sessions, in the cluster or for one user. The message names the sessions in use that the
-    /// caller may see, and says when the next idle session will be closed.
-    pub(crate) fn too_many_sessions(&self, caller: &Caller, rejection: &Rejection) -> ServiceError {
-        let now_ms = self.now_ms();
-        let (limit, share) = (rejection.limit, rejection.share);
-        let is_counted = |it: &SessionRecord| share == 0 || it.user == caller.user.as_str();
-        self.view(|registry| {
-            let counted = registry.live_sessions().filter(|it| is_counted(it));
-            let (seen, hidden): (Vec<_>, Vec<_>) = counted.partition(|it| caller.sees_session(it));
-            let shown = seen.iter().take(MAX_SHOWN_SESSIONS);
-            let shown: Vec<&str> = shown.map(|it| it.session_id.as_str()).collect();
-            let names = match (shown.join(", "), seen.len() + hidden.len() - shown.len()) {
-                (names, _) if names.is_empty() => names,
-                (names, 0) => format!(": {names}"),
-                (names, rest) => format!(": {names} and {rest} more"),
-            };
-            let next = registry.next_idle_session(is_counted).map(|(it, at_ms)| {
-                let left = Duration::from_millis(at_ms.saturating_sub(now_ms)) + MAX_CLOSING_DELAY;
-                let is_seen = caller.sees_session(it);
-                let id = if is_seen {
-                    it.session_id.as_str()
-                } else {
-                    "one"
-                };
-                (id, left.as_secs())
-            });
-            let next_to_close = match next {
-                Some((id, seconds)) => format!("{id} is closed in {seconds} s if it stays idle"),
-                None => "none of them is closed automatically".to_owned(),
-            };
-            let (which, error) = match share {
-                0 => (
-                    format!("all {limit} sessions that libra.session.max-sessions allows"),
-                    ServiceError::limit_reached(Limit::Sessions, limit),
-                ),
-                share => (
-                    format!(
-                        "all {share} sessions that one user can have of the {limit} in \
-                         libra.session.max-sessions (libra.limits.user-share)"
-                    ),
-                    ServiceError::share_reached(Limit::Sessions, limit, share),
-                ),
-            };
-            let message = format!(
-                "{which} are in use{names}; {next_to_close}; to close one now: \
-                 DELETE /api/v1/sessions/{{sessionId}}"
-            );
-            ServiceError {
-                message,
-                retry_after_seconds: Some(next.map_or(SESSION_RETRY_SECONDS, |(_, left)| left)),
-                ..error
-            }
-        })
-    }
-
     /// Returns the cluster's mode. If this node does not have the cluster's settings yet, it first catches up with the
     /// leader.
     pub(crate) async fn mode(&self, caller: &Caller) -> Result<Mode, ServiceError> {
-        let read = || self.view(|r| r.settings().map(libra_proto::registry::Settings::mode));
+        let read = || {
+            self.core
+                .view(|r| r.settings().map(libra_proto::registry::Settings::mode))
+        };
         if let Some(mode) = read() {
             return Ok(mode);
         }
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         read().ok_or_else(|| ServiceError::no_leader(false))
+    }
+
+    /// Waits until a session is no longer closing. Returns false if `until` passes before that.
+    pub(crate) async fn until_closed(&self, session: &SessionId, until: Instant) -> bool {
+        let mut waiter = self.core.waiters.session_waiter(session);
+        while self.is_closing(session) {
+            let changed = timeout_at(until, waiter.changed()).await;
+            if !matches!(changed, Ok(Ok(()))) {
+                return false;
+            }
+        }
+        Instant::now() < until
+    }
+
+    pub(crate) fn create_command(
+        &self,
+        session_id: String,
+        user: &UserName,
+        group: &str,
+        conf: BTreeMap<String, String>,
+        timeout: Option<Duration>,
+    ) -> Result<CreateSession, ServiceError> {
+        let default = self.core.config().session.idle_timeout;
+        let timeout = timeout.or(default).unwrap_or_default();
+        let mut create = CreateSession {
+            session_id,
+            user: user.to_string(),
+            server_group: stored_group(group),
+            // 0 = the node with the fewest sessions.
+            owner_node: 0,
+            spark_session_id: Uuid::new_v4().to_string(),
+            conf,
+            idle_timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
+            reopen: true,
+            ..CreateSession::default()
+        };
+        self.servers.place(&mut create)?;
+        Ok(create)
     }
 }
 

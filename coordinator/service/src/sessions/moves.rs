@@ -10,7 +10,7 @@ use libra_proto::registry::{
 use libra_proto::types::{NodeId, SessionId};
 use libra_raft::registry::Registry;
 
-use crate::{Caller, ErrorCode, Service, ServiceError, SessionSnapshot, refused};
+use crate::{Caller, ErrorCode, ServiceError, SessionService, SessionSnapshot, refused};
 
 /// Maximum number of attempts to move a session, if other commands move the same session at the same time.
 const MOVE_ATTEMPTS: usize = 5;
@@ -25,7 +25,7 @@ pub struct MoveOutcome {
     pub moved: bool,
 }
 
-impl Service {
+impl SessionService {
     /// Moves a session to the node `to`; `None` = the node with the fewest sessions. If `epoch` is set, the session
     /// moves only if it is still in this epoch.
     ///
@@ -39,7 +39,7 @@ impl Service {
         to: Option<NodeId>,
     ) -> Result<MoveOutcome, ServiceError> {
         caller.may_administer()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         for _ in 0..MOVE_ATTEMPTS {
             let before = self.session_here(id)?.record;
             let from_epoch = epoch.unwrap_or(before.epoch);
@@ -80,11 +80,11 @@ impl Service {
             session_id: id.to_string(),
             epoch,
             to_node: to.map_or(0, |node| node.0),
-            unreachable: self.unreachable(),
+            unreachable: self.core.unreachable(),
             not_stored: 0,
         };
         let request = command::Kind::MoveSession(request);
-        match self.try_propose(caller, request).await? {
+        match self.core.try_propose(caller, request).await? {
             Ok(applied::Result::Session(record)) => Ok(Ok(record)),
             Ok(_) => Err(ServiceError::internal(
                 "the session was moved, but the registry returned no result",
@@ -104,13 +104,15 @@ impl Service {
         limit: usize,
     ) -> Result<Vec<SessionMove>, ServiceError> {
         caller.may_administer()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let mut moves = Vec::new();
         // Sessions that the registry refused to move. They stay where they are.
         let mut left_out = Vec::new();
         while moves.len() < limit && left_out.len() <= limit {
-            let unreachable = self.unreachable();
-            let next = self.view(|registry| next_move(registry, &unreachable, &left_out));
+            let unreachable = self.core.unreachable();
+            let next = self
+                .core
+                .view(|registry| next_move(registry, &unreachable, &left_out));
             let Some(next) = next else { break };
             let moved = self.propose_move(caller, &next.id, next.epoch, Some(next.to));
             match moved.await? {

@@ -8,7 +8,7 @@ use libra_proto::types::{SessionId, UserName};
 use libra_raft::registry::{Registry, SHARED_SESSION, is_shared_default};
 use uuid::Uuid;
 
-use crate::{Caller, Service};
+use crate::{Caller, SessionService};
 
 /// The registry's id of the user's session `name`; `None` if the id would be too long even with the short form of the
 /// user's name.
@@ -61,7 +61,7 @@ impl Caller {
     }
 }
 
-impl Service {
+impl SessionService {
     /// Returns the registry's id of the session that the caller means with `name`.
     pub(crate) fn resolve_session(&self, caller: &Caller, name: &SessionId) -> SessionId {
         self.resolve(caller, name, |session| caller.sees_session(session))
@@ -83,7 +83,7 @@ impl Service {
         name: &SessionId,
         is_candidate: impl Fn(&SessionRecord) -> bool,
     ) -> SessionId {
-        if self.view(|registry| names_default(registry, name)) {
+        if self.core.view(|registry| names_default(registry, name)) {
             let own =
                 session_id_of(caller.user(), name.as_str()).filter(|_| self.has_default_per_user());
             return own.unwrap_or_else(|| name.clone());
@@ -94,7 +94,7 @@ impl Service {
         let Some(own) = own else {
             return name.clone();
         };
-        self.view(|registry: &Registry| {
+        self.core.view(|registry: &Registry| {
             if registry.session(&own).is_none() && registry.session(name).is_some_and(&is_candidate)
             {
                 return name.clone();

@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use crate::{BackgroundService, Caller, Service, ServiceError};
+use crate::{BackgroundService, Caller, ServerService, ServiceError};
 
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the driver must stop.
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
@@ -87,7 +87,7 @@ pub fn put_server(server: ServerRecord) -> command::Kind {
     })
 }
 
-impl Service {
+impl ServerService {
     /// Handles a report of a driver, and tells the driver whether to continue. The response to a running driver can
     /// take up to 2 s.
     ///
@@ -100,21 +100,21 @@ impl Service {
         report: DriverReport,
     ) -> Result<DriverResponse, ServiceError> {
         let until = Instant::now() + MAX_RESPONSE_DELAY;
-        if self.view(|registry| registry.server(id).is_some()) {
-            self.inner
-                .driver_reports
+        if self.core.view(|registry| registry.server(id).is_some()) {
+            self.driver_reports
                 .lock()
                 .insert(id.to_owned(), Instant::now());
         }
         let wanted = loop {
-            self.read_index(caller).await?;
-            let now_ms = self.now_ms();
-            let (wanted, change) =
-                self.view(|registry| handle_report(registry, id, &report, now_ms));
+            self.core.read_index(caller).await?;
+            let now_ms = self.core.now_ms();
+            let (wanted, change) = self
+                .core
+                .view(|registry| handle_report(registry, id, &report, now_ms));
             if let Some(change) = change {
                 // The registry refuses the change if the server has changed since `handle_report` has read it.
                 // Then the loop tries again.
-                let applied = self.try_propose(caller, change).await?;
+                let applied = self.core.try_propose(caller, change).await?;
                 if applied.is_ok() && report.phase != DriverPhase::Ended {
                     break wanted;
                 }
@@ -125,7 +125,7 @@ impl Service {
             }
         };
         if !wanted {
-            self.inner.driver_reports.lock().remove(id);
+            self.driver_reports.lock().remove(id);
         }
         Ok(DriverResponse {
             wanted,
@@ -141,7 +141,7 @@ impl Service {
             let known = known.filter(|known| known.state() != ServerState::Ending);
             known.is_some_and(|known| is_driver(known, driver))
         };
-        while self.view(is_wanted) {
+        while self.core.view(is_wanted) {
             if Instant::now() >= until {
                 return true;
             }
@@ -152,14 +152,16 @@ impl Service {
 
     /// Returns the REST URLs of all nodes. The first one belongs to the server's controller.
     fn rest_urls_for(&self, id: &str) -> Vec<String> {
-        let controller = self.view(|registry| registry.controller_of(registry.server(id)?));
-        let leader = || self.inner.registry.handle.leader().map(|leader| leader.0);
+        let controller = self
+            .core
+            .view(|registry| registry.controller_of(registry.server(id)?));
+        let leader = || self.core.registry.handle.leader().map(|leader| leader.0);
         self.rest_urls(controller.or_else(leader).unwrap_or_default())
     }
 
     /// Returns the REST URLs of all nodes. The first one belongs to the node with the id `first`.
     pub(crate) fn rest_urls(&self, first: u64) -> Vec<String> {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let mut nodes: Vec<_> = registry.nodes().collect();
             nodes.sort_by_key(|node| node.node_id != first);
             nodes.into_iter().map(|node| self.url_of(node)).collect()
@@ -168,11 +170,12 @@ impl Service {
 
     /// Returns the REST URL of a node; `None` if the node is not registered.
     pub(crate) fn rest_url(&self, node: NodeId) -> Option<String> {
-        self.view(|registry| registry.node(node).map(|node| self.url_of(node)))
+        self.core
+            .view(|registry| registry.node(node).map(|node| self.url_of(node)))
     }
 
     fn url_of(&self, node: &NodeRecord) -> String {
-        let has_tls = self.inner.options.config.tls.certificate.is_some();
+        let has_tls = self.core.options.config.tls.certificate.is_some();
         let scheme = if has_tls { "https" } else { "http" };
         format!("{scheme}://{}", node.http)
     }
@@ -181,7 +184,7 @@ impl Service {
 impl BackgroundService {
     /// Returns when the server's driver last sent a report to this node; `None` if it has sent none.
     pub fn last_driver_report(&self, server: &str) -> Option<Instant> {
-        self.inner.driver_reports.lock().get(server).copied()
+        self.servers.driver_reports.lock().get(server).copied()
     }
 }
 

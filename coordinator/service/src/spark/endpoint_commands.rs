@@ -7,19 +7,19 @@ use libra_proto::registry::{
 };
 
 use crate::spark::endpoints::{FIXED_PREFIX, endpoint_record, endpoints_of_file};
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{Caller, ErrorCode, ServerService, ServiceError};
 
 /// Maximum length of an endpoint's connection string.
 const MAX_CONNECTION_BYTES: usize = 4 << 10;
 
-impl Service {
+impl ServerService {
     /// Returns an error if the endpoint accepts connections but runs nothing. Callers then send no work to the
     /// endpoint.
     ///
     /// # Errors
     /// When the endpoint runs nothing.
     pub fn refuse_if_dead(&self, endpoint: &str) -> Result<(), ServiceError> {
-        let Some(defect) = self.inner.options.endpoints.defect(endpoint) else {
+        let Some(defect) = self.core.options.endpoints.defect(endpoint) else {
             return Ok(());
         };
         let message = format!("nothing was run. {}", defect.describe(endpoint));
@@ -29,7 +29,7 @@ impl Service {
     /// Says why the endpoint runs nothing although it accepts connections, and what helps. `None` if it has no such
     /// defect.
     pub(crate) fn describe_defect(&self, endpoint: &str) -> Option<String> {
-        let defect = self.inner.options.endpoints.defect(endpoint)?;
+        let defect = self.core.options.endpoints.defect(endpoint)?;
         Some(defect.describe(endpoint))
     }
 
@@ -39,8 +39,8 @@ impl Service {
     /// When there is no leader.
     pub async fn endpoints(&self, caller: &Caller) -> Result<Vec<admin::Endpoint>, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
-        let names = self.inner.options.endpoints.names();
+        self.core.catch_up(caller).await?;
+        let names = self.core.options.endpoints.names();
         Ok(names.iter().map(|name| self.shown_endpoint(name)).collect())
     }
 
@@ -62,7 +62,10 @@ impl Service {
         let record = endpoint_record(connection)
             .map_err(|error| ServiceError::invalid("connection", error.value, error.allowed))?;
         self.seed_endpoints(caller).await?;
-        if !self.view(|registry| self.inner.options.endpoints.uses_fixed_servers(registry)) {
+        if !self
+            .core
+            .view(|registry| self.core.options.endpoints.uses_fixed_servers(registry))
+        {
             let allowed = "none, because Libra launches the servers of the server group `default`";
             return Err(ServiceError::invalid("connection", record.name, allowed));
         }
@@ -73,7 +76,7 @@ impl Service {
                 endpoint: Some(EndpointRecord { slots, ..record }),
                 ..PutEndpoint::default()
             });
-            self.propose(caller, put).await?;
+            self.core.propose(caller, put).await?;
         }
         Ok((self.shown_endpoint(&name), is_new))
     }
@@ -109,7 +112,7 @@ impl Service {
             }),
             changed,
         });
-        let applied = self.propose(caller, put).await?;
+        let applied = self.core.propose(caller, put).await?;
         let changed = matches!(applied, applied::Result::Done(done) if done.changed);
         Ok((self.shown_endpoint(name), changed))
     }
@@ -140,7 +143,7 @@ impl Service {
             name: name.clone(),
             force,
         });
-        self.propose(caller, remove).await?;
+        self.core.propose(caller, remove).await?;
         Ok(Vec::from_iter(self.warning_about_locks(&name)))
     }
 
@@ -148,17 +151,22 @@ impl Service {
     /// run before an endpoint is added or changed. Otherwise the registry would have only the added or changed
     /// endpoint, and would lack the file's other endpoints.
     async fn seed_endpoints(&self, caller: &Caller) -> Result<(), ServiceError> {
-        self.catch_up(caller).await?;
-        if self.view(|registry| registry.servers().next().is_none()) {
-            let endpoints = endpoints_of_file(&self.inner.options.config);
+        self.core.catch_up(caller).await?;
+        if self
+            .core
+            .view(|registry| registry.servers().next().is_none())
+        {
+            let endpoints = endpoints_of_file(&self.core.options.config);
             let seed = command::Kind::SeedEndpoints(SeedEndpoints { endpoints });
-            self.propose(caller, seed).await?;
+            self.core.propose(caller, seed).await?;
         }
         Ok(())
     }
 
     fn recorded_endpoint(&self, name: &str) -> Result<EndpointRecord, ServiceError> {
-        let record = self.view(|registry| registry.shared_server(name).cloned());
+        let record = self
+            .core
+            .view(|registry| registry.shared_server(name).cloned());
         record.map(Into::into).ok_or_else(|| {
             let name = shorten(name);
             let message = format!("there is no endpoint `{name}`");
@@ -167,12 +175,12 @@ impl Service {
     }
 
     pub(crate) fn shown_endpoint(&self, name: &str) -> admin::Endpoint {
-        let reachable = match self.inner.options.endpoints.is_up(name) {
+        let reachable = match self.core.options.endpoints.is_up(name) {
             Some(true) => Reachable::Yes,
             Some(false) => Reachable::No,
             None => Reachable::Unknown,
         };
-        self.view(|registry| {
+        self.core.view(|registry| {
             let record = registry.server(name).cloned().unwrap_or_default();
             let demand = registry.demand(name);
             let queued = demand.pools.iter().map(|pool| u64::from(pool.eligible));

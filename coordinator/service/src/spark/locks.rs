@@ -9,12 +9,12 @@ use libra_raft::registry::Registry;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::{BackgroundService, Caller, Service, ServiceError};
+use crate::{BackgroundService, Caller, ServerService, ServiceError};
 
 /// The registry keeps the names of changed folders for a long time.
 const MAX_FOLDER_BYTES: usize = 512;
 
-impl Service {
+impl ServerService {
     /// Commits the locks of a report. The answer has all changes that were committed before the report was made.
     /// `owner` says which process has sent it.
     pub(crate) async fn sync_locks(
@@ -23,12 +23,14 @@ impl Service {
         owner: LockOwner,
         report: &LockReport,
     ) -> Result<LockAnswer, ServiceError> {
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         // Readers only ask for versions, and waiters repeat their reports. Neither needs a commit.
-        let has_news = self.view(|registry| match registry.lock_owner(&owner.process) {
-            Some(known) if known.sequence >= report.sequence => false,
-            known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
-        });
+        let has_news = self
+            .core
+            .view(|registry| match registry.lock_owner(&owner.process) {
+                Some(known) if known.sequence >= report.sequence => false,
+                known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
+            });
         let process = owner.process.clone();
         if has_news {
             let owner = Some(LockOwner {
@@ -36,10 +38,13 @@ impl Service {
                 locks: report.locks.iter().map(with_short_folders).collect(),
                 ..owner
             });
-            self.propose(caller, command::Kind::SyncLocks(SyncLocks { owner }))
+            self.core
+                .propose(caller, command::Kind::SyncLocks(SyncLocks { owner }))
                 .await?;
         }
-        let answer = self.view(|registry| registry.lock_answer(&process, report));
+        let answer = self
+            .core
+            .view(|registry| registry.lock_answer(&process, report));
         let answer =
             answer.ok_or_else(|| ServiceError::internal("the registry has no locks yet"))?;
         Ok(LockAnswer {
@@ -51,8 +56,8 @@ impl Service {
     /// The commits of other processes that are silent, or whose port is closed. A closed port is no proof of death, and
     /// frees no lock. But it is reason enough to keep queries from half of a table.
     fn abandoned_commits(&self, asking_process: &str) -> Vec<AbandonedCommit> {
-        let (now_ms, refusing) = (self.now_ms(), self.options().endpoints.refusing());
-        self.view(|registry| {
+        let (now_ms, refusing) = (self.core.now_ms(), self.core.options().endpoints.refusing());
+        self.core.view(|registry| {
             let others = registry
                 .lock_owners()
                 .filter(|it| it.process != asking_process);
@@ -63,7 +68,7 @@ impl Service {
 
     /// Says which locks of an endpoint stay although it is removed. `None` if it publishes under none.
     pub(crate) fn warning_about_locks(&self, server: &str) -> Option<String> {
-        let names: BTreeSet<String> = self.view(|registry| {
+        let names: BTreeSet<String> = self.core.view(|registry| {
             let held = registry
                 .locks()
                 .filter(|(owner, lock)| owner.server == server && lock.is_publishing);
@@ -82,8 +87,8 @@ impl Service {
     /// All locks with a name in this node's copy of the registry, the oldest first.
     fn locks_here(&self) -> Vec<TableLock> {
         // Without a leader no owner can renew its locks, so silence says nothing about it.
-        let now_ms = self.leader().map(|_| self.now_ms());
-        self.view(|registry| {
+        let now_ms = self.core.leader().map(|_| self.core.now_ms());
+        self.core.view(|registry| {
             let mut locks: Vec<_> = registry.locks().collect();
             locks.retain(|(_, lock)| !lock.name.is_empty());
             locks.sort_by_key(|(_, lock)| lock.ticket);
@@ -98,7 +103,7 @@ impl Service {
     /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn locks(&self, caller: &Caller) -> Result<Vec<TableLock>, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         Ok(self.locks_here())
     }
 
@@ -108,9 +113,9 @@ impl Service {
     /// When the process still renews its locks, the caller is no admin, or there is no leader.
     pub async fn release_locks(&self, caller: &Caller, server: &str) -> Result<bool, ServiceError> {
         caller.may_administer()?;
-        self.read_index(caller).await?;
-        let now_ms = self.now_ms();
-        let (silent, alive): (Vec<_>, Vec<_>) = self.view(|registry| {
+        self.core.read_index(caller).await?;
+        let now_ms = self.core.now_ms();
+        let (silent, alive): (Vec<_>, Vec<_>) = self.core.view(|registry| {
             let owners = registry
                 .lock_owners()
                 .filter(|it| it.server == server && !it.locks.is_empty());
@@ -123,7 +128,7 @@ impl Service {
             return Err(ServiceError::invalid("owner", server, allowed));
         }
         for owner in &silent {
-            self.propose(caller, free_command(owner, None)).await?;
+            self.core.propose(caller, free_command(owner, None)).await?;
             let names = owner
                 .locks
                 .iter()
@@ -133,7 +138,7 @@ impl Service {
                 ("owner", json!(server)),
                 ("locks", json!(Vec::from_iter(names))),
             ];
-            self.audit_action(caller, "locks-released", fields);
+            self.core.audit_action(caller, "locks-released", fields);
         }
         Ok(!silent.is_empty())
     }
@@ -142,7 +147,7 @@ impl Service {
 impl BackgroundService {
     /// All locks of tables, from this node's copy of the registry.
     pub fn locks_here(&self) -> Vec<TableLock> {
-        self.0.locks_here()
+        self.servers.locks_here()
     }
 
     /// Commits the locks that a Spark server has reported, and returns the answer for it.
@@ -155,7 +160,7 @@ impl BackgroundService {
         report: &LockReport,
     ) -> Result<LockAnswer, ServiceError> {
         let caller = self.caller(Instant::now());
-        self.0.sync_locks(&caller, owner, report).await
+        self.servers.sync_locks(&caller, owner, report).await
     }
 
     /// Frees the locks of a process that has ended. With `silent_since`, only those under which it does not publish.

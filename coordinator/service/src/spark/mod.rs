@@ -11,4 +11,3 @@ pub(crate) mod placement;
 pub(crate) mod plugin_state;
 pub(crate) mod promises;
 pub(crate) mod server_groups;
-pub(crate) mod status;

@@ -14,7 +14,7 @@ use libra_storage::texts;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{Caller, ErrorCode, ServiceError, SessionService};
 
 /// Maximum number of concurrent queries for names on one node. Without this limit, queries would pile up when Spark's
 /// catalog is slow.
@@ -62,7 +62,7 @@ impl NameQuery {
     }
 }
 
-impl Service {
+impl SessionService {
     /// Returns names that a session sees. If the session does not exist yet, returns the names that a new session would
     /// see.
     ///
@@ -81,20 +81,21 @@ impl Service {
             Err(error) if error.code == ErrorCode::SessionNotFound => None,
             Err(error) => return Err(error),
         };
-        let permit = timeout(QUERY_TIMEOUT, self.inner.name_queries.acquire()).await;
+        let permit = timeout(QUERY_TIMEOUT, self.core.name_queries.acquire()).await;
         let Ok(Ok(_permit)) = permit else {
             return Err(no_answer());
         };
         let incarnation = record.as_ref().and_then(|it| it.incarnation.as_ref());
-        let group = record
-            .as_ref()
-            .map_or_else(|| self.group_for(caller, ""), |it| it.group().to_owned());
+        let group = record.as_ref().map_or_else(
+            || self.pools.group_for(caller, ""),
+            |it| it.group().to_owned(),
+        );
         let endpoint = match (&record, incarnation) {
             (Some(record), Some(_)) => record.endpoint.clone(),
-            _ if self.is_exclusive(&group) => String::new(),
-            _ => self.next_endpoint(&group)?,
+            _ if self.servers.is_exclusive(&group) => String::new(),
+            _ => self.servers.next_endpoint(&group)?,
         };
-        let endpoint = self.inner.options.endpoints.of_session(&endpoint);
+        let endpoint = self.core.options.endpoints.of_session(&endpoint);
         // Completion starts no server.
         let Some(endpoint) = endpoint.map_err(|_| no_answer())? else {
             let message = "The session has no Spark server now: run a statement first";
@@ -102,7 +103,7 @@ impl Service {
         };
         let client = Client::new(&endpoint, ClientOptions::default());
         let client = client.map_err(ServiceError::internal)?;
-        let user = (caller.user.as_str(), &self.statement_access(caller));
+        let user = (caller.user.as_str(), &self.rights.statement_access(caller));
         let names = match incarnation {
             Some(incarnation) => query_names(&client.session(incarnation), user, names).await,
             None => query_names_in_new_session(&client, user, names).await,

@@ -17,7 +17,7 @@ use libra_raft::registry::Registry;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{BackgroundService, Service};
+use crate::{BackgroundService, ServerService};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two calls to a server that has no plug-in.
@@ -128,7 +128,7 @@ impl Server {
     }
 }
 
-impl Service {
+impl ServerService {
     /// What the plug-in last reported about an operation. `None` if it has reported nothing, or if Spark has no
     /// plug-in. `endpoint` and `operation_id` are those of the statement.
     pub(crate) fn spark_operation(
@@ -136,7 +136,7 @@ impl Service {
         endpoint: &str,
         operation_id: &str,
     ) -> Option<Arc<SparkOperation>> {
-        let servers = self.inner.spark_operations.0.lock();
+        let servers = self.spark_operations.0.lock();
         let known = servers.get(endpoint)?.get(operation_id)?;
         Some(Arc::clone(&known.operation))
     }
@@ -144,7 +144,7 @@ impl Service {
     /// The endpoints on which statements run, or have ended from `next_end` on. Advances `next_end`. A short statement can
     /// begin and end between two polls, and its usage and its tables must be recorded too.
     fn used_endpoints(&self, next_end: &mut (u64, JobId)) -> BTreeSet<String> {
-        self.view(|registry| {
+        self.core.view(|registry| {
             let ended = registry.ended_from(*next_end, usize::MAX);
             if let Some(last) = ended.last() {
                 *next_end = (last.completed_at_ms, JobId(last.job + 1));
@@ -169,7 +169,7 @@ impl Service {
         now: Instant,
     ) {
         for name in busy {
-            let Ok(Some(endpoint)) = self.inner.options.endpoints.of_session(&name) else {
+            let Ok(Some(endpoint)) = self.core.options.endpoints.of_session(&name) else {
                 continue;
             };
             if let Some(server) = servers.get_mut(&name)
@@ -198,12 +198,14 @@ impl Service {
         match answer {
             Ok(Some(answer)) => {
                 server.since = answer.next;
-                let operations = &self.inner.spark_operations;
+                let operations = &self.spark_operations;
                 let waits_changed =
                     operations.put(name, are_all, answer.operations, Instant::now());
                 if !waits_changed.is_empty() {
-                    let jobs = self.view(|registry| registry.jobs_of_operations(&waits_changed));
-                    self.inner.live.notify(jobs);
+                    let jobs = self
+                        .core
+                        .view(|registry| registry.jobs_of_operations(&waits_changed));
+                    self.core.live.notify(jobs);
                 }
                 if let Err(error) = server.push_changes().await {
                     tracing::debug!(endpoint = name, %error, "cannot push the pools to Spark");
@@ -228,8 +230,8 @@ impl BackgroundService {
         let mut forgotten_at = Instant::now();
         loop {
             let now = clock.tick().await;
-            self.note_busy_servers(
-                self.used_endpoints(&mut next_end),
+            self.servers.note_busy_servers(
+                self.servers.used_endpoints(&mut next_end),
                 &mut servers,
                 options,
                 now,
@@ -237,10 +239,10 @@ impl BackgroundService {
             let due = servers.iter_mut().filter(|(_, server)| {
                 now.duration_since(server.busy_at) < LAST_NUMBERS && server.next_call_at <= now
             });
-            join_all(due.map(|(name, server)| self.ask(name, server))).await;
+            join_all(due.map(|(name, server)| self.servers.ask(name, server))).await;
             if now.saturating_duration_since(forgotten_at) >= FORGET_INTERVAL {
                 forgotten_at = now;
-                self.inner.spark_operations.forget_old(Instant::now());
+                self.servers.spark_operations.forget_old(Instant::now());
             }
         }
     }

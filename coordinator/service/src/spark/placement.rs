@@ -9,8 +9,8 @@ use libra_raft::registry::Registry;
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use crate::sessions::conf::is_fixed_conf;
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::sessions::conf::is_launch_key;
+use crate::{ErrorCode, ServerService, ServiceError};
 
 /// Name of a Spark setting. Its value is a hash of the Spark settings in the configuration file. New sessions do not
 /// use a spare server that was launched with a different hash.
@@ -24,11 +24,6 @@ pub fn settings_of_group(
 ) -> Option<ServerGroupSettings> {
     let recorded = registry.group_settings(name).cloned();
     recorded.or_else(|| server_groups::from_session_mode(config).filter(|_| name == DEFAULT_GROUP))
-}
-
-/// Whether Spark reads this setting of a session only when the session's server is launched.
-pub(crate) fn is_launch_key(key: &str) -> bool {
-    key.starts_with("spark.") && (is_fixed_conf(key) || !key.starts_with("spark.sql."))
 }
 
 /// Returns the Spark settings that an exclusive server gets in addition to those of the configuration file: those of
@@ -55,20 +50,11 @@ pub fn launch_conf(
     conf
 }
 
-impl Service {
-    /// The server group of a pool. An empty name means the caller's default pool.
-    pub(crate) fn group_for(&self, caller: &Caller, pool: &str) -> String {
-        let default = pool.is_empty().then(|| self.default_pool(caller));
-        self.view(|registry| {
-            registry
-                .group_of_pool(default.as_deref().unwrap_or(pool))
-                .to_owned()
-        })
-    }
-
+impl ServerService {
     fn exclusive_settings(&self, group: &str) -> Option<ServerGroupSettings> {
-        let config = self.config();
-        self.view(|registry| settings_of_group(registry, &config, group))
+        let config = self.core.config();
+        self.core
+            .view(|registry| settings_of_group(registry, &config, group))
             .filter(|it| it.exclusive)
     }
 
@@ -83,7 +69,7 @@ impl Service {
     /// # Errors
     /// When no server of its group can take the session.
     pub(crate) fn place(&self, create: &mut CreateSession) -> Result<bool, ServiceError> {
-        let (config, group) = (self.config(), group_name(&create.server_group));
+        let (config, group) = (self.core.config(), group_name(&create.server_group));
         let exclusive = self.exclusive_settings(group);
         let endpoint = match exclusive {
             None => self.next_endpoint(group)?,
@@ -110,7 +96,7 @@ impl Service {
     /// # Errors
     /// When no endpoint takes new sessions.
     pub(crate) fn next_endpoint(&self, group: &str) -> Result<String, ServiceError> {
-        self.inner
+        self.core
             .options
             .endpoints
             .least_loaded(group, &[], |_| true)
@@ -122,7 +108,7 @@ impl Service {
 
     /// Fails with Spark's reason if the group has no server because their starts keep failing.
     pub(crate) fn refuse_if_starts_fail(&self, group: &str) -> Result<(), ServiceError> {
-        let failed = self.view(|registry| {
+        let failed = self.core.view(|registry| {
             let has_none = registry
                 .launched_in(group)
                 .all(|it| it.is_ending() || it.draining);

@@ -5,12 +5,12 @@ use libra_actors::spark::{Client, ClientOptions, PromiseReport, SparkError};
 use libra_proto::admin::{Promise, PromiseState};
 use libra_raft::registry::Registry;
 
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, ServerService, ServiceError};
 
 /// The plug-in has the same words.
 const SHORT_QUERIES: &str = "A short query does not wait for long ones";
 
-impl Service {
+impl ServerService {
     /// Asks all Spark servers which promises hold there.
     ///
     /// # Errors
@@ -21,7 +21,7 @@ impl Service {
             .all_servers()
             .into_iter()
             .map(|(server, client)| async move {
-                let is_down = self.options().endpoints.refuses_connections(&server);
+                let is_down = self.core.options().endpoints.refuses_connections(&server);
                 let reports = if is_down {
                     None
                 } else {
@@ -35,7 +35,10 @@ impl Service {
                     ),
                     None => unknown("it does not answer", "check that Spark runs there"),
                 };
-                reports.extend(self.view(|registry| shrunk_slot_reserves(registry, &server)));
+                reports.extend(
+                    self.core
+                        .view(|registry| shrunk_slot_reserves(registry, &server)),
+                );
                 reports.into_iter().map(move |report| Promise {
                     server: server.clone(),
                     promise: report.promise,
@@ -49,7 +52,7 @@ impl Service {
 
     /// The servers that can run statements, with their names.
     pub(crate) fn all_servers(&self) -> Vec<(String, Client)> {
-        let endpoints = &self.options().endpoints;
+        let endpoints = &self.core.options().endpoints;
         let names = endpoints.with_exclusive();
         let client = |name: String| {
             let endpoint = endpoints.of_session(&name).ok()??;

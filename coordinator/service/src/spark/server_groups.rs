@@ -20,8 +20,8 @@ use libra_raft::registry::Registry;
 
 use crate::sessions::losses::blocked_sessions;
 use crate::{
-    BackgroundService, Caller, Endpoints, ErrorCode, FieldChanges, FieldError, GroupLoad, Service,
-    ServiceError, refused, settings_of_group,
+    BackgroundService, Caller, Endpoints, ErrorCode, FieldChanges, FieldError, GroupLoad,
+    ServerService, ServiceError, refused, settings_of_group,
 };
 
 /// What happens to the settings of a group that a request does not name.
@@ -33,14 +33,14 @@ pub enum OtherSettings<'a> {
     KeepExcept(&'a [String]),
 }
 
-impl Service {
+impl ServerService {
     /// Returns all server groups: `default`, then the others by name.
     ///
     /// # Errors
     /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn server_groups(&self, caller: &Caller) -> Result<Vec<ServerGroup>, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         Ok(self.groups_where(|_| true))
     }
 
@@ -54,7 +54,7 @@ impl Service {
         name: &ServerGroupName,
     ) -> Result<ServerGroup, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         self.group_here(name)
     }
 
@@ -71,8 +71,8 @@ impl Service {
     ) -> Result<SetServerGroupResponse, ServiceError> {
         loop {
             self.prepare_group_change(caller).await?;
-            let config = self.config();
-            let (present, revision, exists) = self.view(|registry| {
+            let config = self.core.config();
+            let (present, revision, exists) = self.core.view(|registry| {
                 (
                     settings_of_group(registry, &config, name.as_str()),
                     registry
@@ -111,6 +111,7 @@ impl Service {
                     revision,
                 };
                 match self
+                    .core
                     .try_propose(caller, command::Kind::PutServerGroup(put))
                     .await?
                 {
@@ -146,6 +147,7 @@ impl Service {
             force,
         };
         let applied = self
+            .core
             .propose(caller, command::Kind::ReplaceServers(replace))
             .await?;
         Ok(ReplaceServersResponse {
@@ -169,6 +171,7 @@ impl Service {
             name: name.to_string(),
         };
         let applied = self
+            .core
             .propose(caller, command::Kind::RemoveServerGroup(remove))
             .await?;
         Ok(has_changed(&applied))
@@ -176,7 +179,7 @@ impl Service {
 
     async fn prepare_group_change(&self, caller: &Caller) -> Result<(), ServiceError> {
         caller.may_administer()?;
-        self.read_index(caller).await?;
+        self.core.read_index(caller).await?;
         Ok(())
     }
 
@@ -191,12 +194,12 @@ impl Service {
     }
 
     fn groups_where(&self, matches: impl Fn(&str) -> bool) -> Vec<ServerGroup> {
-        let (config, now_ms) = (self.config(), self.now_ms());
-        self.view(|registry| {
+        let (config, now_ms) = (self.core.config(), self.core.now_ms());
+        self.core.view(|registry| {
             let reader = Reader {
                 registry,
                 config: &config,
-                endpoints: &self.options().endpoints,
+                endpoints: &self.core.options().endpoints,
                 now_ms,
             };
             let names = registry.server_group_names().filter(|it| matches(it));
@@ -208,7 +211,7 @@ impl Service {
 impl BackgroundService {
     /// All server groups, from this node's copy of the registry.
     pub fn server_groups_here(&self) -> Vec<ServerGroup> {
-        self.groups_where(|_| true)
+        self.servers.groups_where(|_| true)
     }
 }
 

@@ -18,7 +18,8 @@ use uuid::Uuid;
 use crate::caller::forbidden;
 use crate::statements::tags::add_tag;
 use crate::{
-    Caller, Client, Service, ServiceError, StatementSnapshot, Submission, Submitted, body_hash,
+    Caller, Client, ServiceError, StatementService, StatementSnapshot, Submission, Submitted,
+    body_hash,
 };
 
 /// The start of the plug-in's statement that lists tables. Its columns are those of JDBC's `getTables`.
@@ -116,19 +117,19 @@ impl AgentWork {
     }
 }
 
-impl Service {
+impl StatementService {
     /// Checks that the caller's agents may change data.
     ///
     /// # Errors
     /// Unless `libra.mcp` is `write`, and the credential allows more than reading.
     pub fn may_agent_write(&self, caller: &Caller) -> Result<(), ServiceError> {
         caller.may_run()?;
-        if self.options().config.mcp != McpMode::Write {
+        if self.core.options().config.mcp != McpMode::Write {
             return Err(forbidden(
                 "agents may only read here. An operator can set libra.mcp to write".to_owned(),
             ));
         }
-        if self.statement_access(caller).is_reader {
+        if self.rights.statement_access(caller).is_reader {
             return Err(forbidden("the token is for reading only".to_owned()));
         }
         Ok(())
@@ -144,7 +145,7 @@ impl Service {
         agent: Agent,
         work: AgentWork,
     ) -> Result<Submitted, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let caller = match work {
             AgentWork::Execute { again, .. } => {
                 self.may_agent_write(caller)?;
@@ -155,12 +156,14 @@ impl Service {
             }
             _ => caller.as_reader(),
         };
-        let group = self.group_for(&caller, agent.pool.as_deref().unwrap_or_default());
+        let group = self
+            .pools
+            .group_for(&caller, agent.pool.as_deref().unwrap_or_default());
         let idempotency_key = work.derived_key(&caller, &group);
         let (sql, parameters) = work.into_sql();
         check_stateless(&sql)?;
         // In an exclusive group, the session of this name owns the Spark server.
-        let host = if self.is_exclusive(&group) {
+        let host = if self.servers.is_exclusive(&group) {
             &format!("mcp-{group}")
         } else {
             SHARED_SESSION
@@ -225,12 +228,12 @@ impl Service {
         }
         let note = NoteAnswer {
             job: statement.record.job,
-            after_job: self.view(Registry::last_job).0,
+            after_job: self.core.view(Registry::last_job).0,
         };
-        let (service, caller) = (self.clone(), caller.clone());
+        let (core, caller) = (self.core.clone(), caller.clone());
         Some(Box::pin(async move {
             let caller = caller.with_leader_deadline(Instant::now() + RECEIPT_TIMEOUT);
-            let noted = service.propose(&caller, command::Kind::NoteAnswer(note));
+            let noted = core.propose(&caller, command::Kind::NoteAnswer(note));
             if let Err(error) = noted.await {
                 tracing::debug!(%error, job = note.job, "the answer to an agent is not recorded");
             }

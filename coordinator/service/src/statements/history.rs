@@ -12,7 +12,7 @@ use libra_storage::history::{
 use libra_storage::live::LiveStatus;
 
 use crate::sessions::names::{is_in_session, names_default};
-use crate::{Caller, Service, ServiceError, StatementFilter, StatementSnapshot};
+use crate::{Caller, ServiceError, StatementFilter, StatementService, StatementSnapshot};
 
 /// A page of the list of statements, newest first.
 #[derive(Debug, Clone)]
@@ -22,7 +22,7 @@ pub struct StatementPage {
     pub next: Option<JobId>,
 }
 
-impl Service {
+impl StatementService {
     /// Returns a page of the statements that match the filter, newest first. `after` is the last statement of the
     /// previous page (`None` = first page), so only older statements are returned. A page has at most `limit`
     /// statements, and fewer if their texts are long. `limit` must be at least 1.
@@ -36,10 +36,10 @@ impl Service {
         after: Option<JobId>,
         limit: usize,
     ) -> Result<StatementPage, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let filter = &self.with_session_id(caller, filter)?;
-        let now_ms = self.now_ms();
-        let (boundary, recent) = self.view(|registry| {
+        let now_ms = self.core.now_ms();
+        let (boundary, recent) = self.core.view(|registry| {
             let boundary = self.boundary(registry);
             let newer = registry.newer_than(boundary).into_iter();
             let newer = newer.filter(|record| {
@@ -71,10 +71,10 @@ impl Service {
         filter: &StatementFilter,
         limit: usize,
     ) -> Result<Vec<StatementSnapshot>, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let filter = &self.with_session_id(caller, filter)?;
-        let now_ms = self.now_ms();
-        let (boundary, mut found) = self.view(|registry| {
+        let now_ms = self.core.now_ms();
+        let (boundary, mut found) = self.core.view(|registry| {
             let boundary = self.boundary(registry);
             let newer = registry.newer_than(boundary).into_iter();
             let newer = newer.filter(|it| caller.sees(&it.user) && filter.matches(it, now_ms));
@@ -100,7 +100,7 @@ impl Service {
     /// ended before the boundary come from the history, all others from the registry. So each statement is listed
     /// once, even if some end while the list is made.
     fn boundary(&self, registry: &Registry) -> (u64, JobId) {
-        let written = (self.inner.registry.history.written_ms(), JobId(0));
+        let written = (self.core.registry.history.written_ms(), JobId(0));
         // The registry no longer has the statements that ended before its oldest ended statement. The history has them
         // all.
         let first = registry.first_ended();
@@ -109,9 +109,9 @@ impl Service {
 
     /// Searches the history. If a statement that was found is also in the registry, returns the registry's record.
     async fn search(&self, search: Search) -> Result<StatementPage, ServiceError> {
-        let found = self.inner.registry.history.search(search).await;
+        let found = self.core.registry.history.search(search).await;
         let found = found.map_err(unreadable)?;
-        let statements = self.view(|registry| {
+        let statements = self.core.view(|registry| {
             let of_registry = |record: StatementRecord| {
                 let kept = registry.statement(JobId(record.job));
                 kept.map_or_else(|| past(record), |kept| self.snapshot_of(registry, kept))
@@ -135,7 +135,7 @@ impl Service {
         filter: &StatementFilter,
         limit: usize,
     ) -> Result<Vec<RunTime>, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let search = Search {
             filter: filter.clone(),
             owner: caller.sees_only().map(ToString::to_string),
@@ -143,9 +143,9 @@ impl Service {
             ended_before: None,
             limit,
             longest_first: false,
-            now_ms: self.now_ms(),
+            now_ms: self.core.now_ms(),
         };
-        self.inner
+        self.core
             .registry
             .history
             .run_times(search)
@@ -163,7 +163,7 @@ impl Service {
         caller: &Caller,
         table: &str,
     ) -> Result<Vec<TableUser>, ServiceError> {
-        let users = self.inner.registry.history.table_users(table).await;
+        let users = self.core.registry.history.table_users(table).await;
         let mut users = users.map_err(unreadable)?;
         users.retain(|it| caller.sees(&it.user));
         Ok(users)
@@ -180,8 +180,8 @@ impl Service {
         period_ms: Range<u64>,
         step_ms: u64,
     ) -> Result<Loads, ServiceError> {
-        self.catch_up(caller).await?;
-        let recent = self.view(|registry| {
+        self.core.catch_up(caller).await?;
+        let recent = self.core.view(|registry| {
             registry
                 .newer_than(self.boundary(registry))
                 .into_iter()
@@ -193,7 +193,7 @@ impl Service {
             step_ms,
             recent,
         };
-        self.inner
+        self.core
             .registry
             .history
             .loads(report)
@@ -209,7 +209,7 @@ impl Service {
         session: Option<&SessionId>,
     ) -> Result<StatementSnapshot, ServiceError> {
         let found = self
-            .inner
+            .core
             .registry
             .history
             .find(job)
@@ -229,13 +229,16 @@ impl Service {
     ) -> Result<StatementFilter, ServiceError> {
         let mut filter = filter.clone();
         if let Some(name) = &mut filter.session {
-            let id = self.resolve_session(caller, name);
-            match self.view(|it| it.session(&id).map(|it| caller.sees_session(it))) {
+            let id = self.sessions.resolve_session(caller, name);
+            match self
+                .core
+                .view(|it| it.session(&id).map(|it| caller.sees_session(it)))
+            {
                 Some(true) => *name = id,
                 Some(false) => return Err(ServiceError::unknown_session(name).hidden()),
                 // The caller has not used `default` yet, so the list is empty.
-                None if self.view(|registry| names_default(registry, name)) => *name = id,
-                None => return Err(self.unknown_session(name)),
+                None if self.core.view(|registry| names_default(registry, name)) => *name = id,
+                None => return Err(self.sessions.unknown_session(name)),
             }
         }
         Ok(filter)

@@ -1,28 +1,30 @@
 //! Use cases: read, await and cancel statements.
 
 pub(crate) mod agents;
-pub(crate) mod canonical;
-pub(crate) mod clients;
 pub(crate) mod dbt;
 pub(crate) mod history;
+pub(crate) mod operations;
 pub(crate) mod profile;
 pub(crate) mod reuse;
 pub(crate) mod submit;
 pub(crate) mod tags;
-mod thrift;
 pub(crate) mod usage;
 pub(crate) mod waiting;
 
 use std::sync::Arc;
 
-use libra_proto::registry::{Cancel, CancelStatements, StatementRecord, StatementState, command};
+use libra_proto::registry::{
+    Cancel, CancelStatements, Cursor, MoveCursor, StatementRecord, StatementState, applied, command,
+};
 use libra_proto::types::{JobId, SessionId};
 use libra_raft::registry::Registry;
 use tokio::time::{Instant, timeout_at};
 
 use crate::sessions::names::is_in_session;
 use crate::snapshots::MAX_ACTIVE;
-use crate::{Caller, ErrorCode, Service, ServiceError, StatementFilter, StatementSnapshot, Waiter};
+use crate::{
+    Caller, ErrorCode, ServiceError, StatementFilter, StatementService, StatementSnapshot, Waiter,
+};
 
 /// Maximum number of statements that one command cancels.
 const MAX_BATCH: usize = 500;
@@ -35,7 +37,7 @@ pub struct CancelOutcome {
     pub after: StatementState,
 }
 
-impl Service {
+impl StatementService {
     /// Reads a statement. If `session` is set, the statement must belong to this session.
     ///
     /// # Errors
@@ -46,7 +48,7 @@ impl Service {
         job: JobId,
         session: Option<&SessionId>,
     ) -> Result<StatementSnapshot, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         match self.look_up(caller, job, session) {
             Err(error) if error.code == ErrorCode::StatementNotFound && !error.is_hidden => {
                 self.past_statement(caller, job, session).await
@@ -79,7 +81,7 @@ impl Service {
             // The state is final, so there is no need to ask the leader.
             return Ok(found);
         }
-        self.statement(&self.with_new_deadline(caller), job, session)
+        self.statement(&self.core.with_new_deadline(caller), job, session)
             .await
     }
 
@@ -112,7 +114,7 @@ impl Service {
         until: Instant,
         matches: fn(&StatementSnapshot) -> bool,
     ) -> Result<StatementSnapshot, ServiceError> {
-        let mut waiter = self.inner.waiters.waiter(job, None);
+        let mut waiter = self.core.waiters.waiter(job, None);
         loop {
             let found = self.local_statement(job, session)?;
             if matches(&found) {
@@ -124,7 +126,7 @@ impl Service {
                     Ok(changed) => changed.map_err(|_| ServiceError::no_leader(false))?,
                 },
                 // This node is shutting down. The client repeats the request on another node.
-                () = self.drained() => return Ok(found),
+                () = self.core.drained() => return Ok(found),
             }
         }
     }
@@ -132,7 +134,7 @@ impl Service {
     /// Subscribes to changes of a statement, including a session reset that ends the statement. Other changes of the
     /// session are ignored, because in SHARED mode every statement changes the session.
     pub fn waiter(&self, job: JobId) -> Waiter {
-        self.inner.waiters.waiter(job, None)
+        self.core.waiters.waiter(job, None)
     }
 
     /// Waits for the next change that `waiter` is subscribed to.
@@ -158,8 +160,8 @@ impl Service {
         caller: &Caller,
         session: &SessionId,
     ) -> Result<Vec<StatementSnapshot>, ServiceError> {
-        self.catch_up(caller).await?;
-        Ok(self.view(|registry| {
+        self.core.catch_up(caller).await?;
+        Ok(self.core.view(|registry| {
             let active = registry
                 .active_of(session)
                 .filter(|it| caller.sees(&it.user));
@@ -185,7 +187,7 @@ impl Service {
             return Ok(found);
         }
         let cancel = command::Kind::Cancel(Cancel { job: job.0 });
-        self.propose(caller, cancel).await?;
+        self.core.propose(caller, cancel).await?;
         self.look_up(caller, job, session)
     }
 
@@ -203,11 +205,11 @@ impl Service {
         dry_run: bool,
     ) -> Result<(Vec<CancelOutcome>, usize), ServiceError> {
         caller.may_run()?;
-        self.catch_up(caller).await?;
-        let now_ms = self.now_ms();
+        self.core.catch_up(caller).await?;
+        let now_ms = self.core.now_ms();
         let may_cancel =
             |it: &StatementRecord| caller.owns(&it.user) && caller.may_continue(Some(it));
-        let (chosen, remaining) = self.view(|registry| {
+        let (chosen, remaining) = self.core.view(|registry| {
             for job in &filter.jobs {
                 let found = registry.statement(*job);
                 if !found.is_some_and(|it| may_cancel(it)) {
@@ -237,13 +239,13 @@ impl Service {
             for batch in active.chunks(MAX_BATCH) {
                 let jobs = batch.to_vec();
                 let cancel = command::Kind::CancelStatements(CancelStatements { jobs });
-                self.propose(caller, cancel).await?;
+                self.core.propose(caller, cancel).await?;
             }
             if !active.is_empty() {
                 tracing::info!(statements = active.len(), "statements cancelled on request");
             }
         }
-        let cancelled = self.view(|registry| {
+        let cancelled = self.core.view(|registry| {
             let state = |job| registry.statement(job).map(|record| record.state());
             let cancelled = chosen.into_iter().map(|before| CancelOutcome {
                 after: state(JobId(before.job)).unwrap_or(before.state()),
@@ -283,10 +285,33 @@ impl Service {
         snapshot: impl Fn(&Self, &Registry, &Arc<StatementRecord>) -> StatementSnapshot,
     ) -> Result<StatementSnapshot, ServiceError> {
         let ours = |record: &StatementRecord| session.is_none_or(|id| is_in_session(record, id));
-        let found = self.view(|registry| {
+        let found = self.core.view(|registry| {
             let record = registry.statement(job).filter(|record| ours(record))?;
             Some(snapshot(self, registry, record))
         });
         found.ok_or_else(|| ServiceError::unknown_statement(job, session))
+    }
+
+    /// Sets the cursor of a statement. Returns false if another call has moved it since `statement` was read.
+    ///
+    /// # Errors
+    /// When the caller may not read the result, or there is no leader.
+    pub async fn move_cursor(
+        &self,
+        caller: &Caller,
+        statement: &StatementSnapshot,
+        next: Cursor,
+    ) -> Result<bool, ServiceError> {
+        caller.may_read_result(statement)?;
+        let command = MoveCursor {
+            job: statement.record.job,
+            expected: statement.record.cursor,
+            next: Some(next),
+        };
+        let applied = self
+            .core
+            .propose(caller, command::Kind::MoveCursor(command))
+            .await?;
+        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
     }
 }

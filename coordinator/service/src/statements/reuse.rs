@@ -10,7 +10,7 @@ use libra_proto::types::JobId;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, ServiceError, StatementService};
 
 /// A summary covers this many statements, so that it does not lock the registry for long.
 const SUMMARY_STATEMENTS: usize = 10_000;
@@ -29,7 +29,7 @@ pub struct ReuseSummary {
     pub refusals: Vec<(String, u64)>,
 }
 
-impl Service {
+impl StatementService {
     /// `None` if the statement is no query.
     pub(crate) fn wanted_reuse(
         &self,
@@ -43,7 +43,7 @@ impl Service {
         if request.reuse == Some(false) {
             reuse.refusal = "the request has switched reuse off".to_owned();
         } else if may_name_table(&request.code) {
-            let limits = &self.config().results;
+            let limits = &self.core.config().results;
             let max_rows = limits.max_rows.min(source.max_rows().unwrap_or(u64::MAX));
             let context = json!([request.parameters, max_rows, limits.max_bytes]);
             reuse.query = query_hash(&request.code, &context);
@@ -58,8 +58,8 @@ impl Service {
     /// # Errors
     /// When there is no leader.
     pub async fn reuse_summary(&self, caller: &Caller) -> Result<ReuseSummary, ServiceError> {
-        self.catch_up(caller).await?;
-        Ok(self.view(|registry| {
+        self.core.catch_up(caller).await?;
+        Ok(self.core.view(|registry| {
             let mut summary = ReuseSummary {
                 is_on: registry.reuses_results(),
                 ..ReuseSummary::default()

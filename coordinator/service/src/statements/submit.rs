@@ -1,20 +1,17 @@
 //! Use case: submit a statement.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_actors::failpoint;
 use libra_api::SubmitRequest;
 use libra_proto::parameters::{InvalidParameter, with_parameters};
-use libra_proto::registry::{CreateSession, Mode, StatementSource, Submit, applied, command};
+use libra_proto::registry::{Mode, StatementSource, Submit, applied, command};
 use libra_proto::sql::{may_add_to_session, only_reads};
 use libra_proto::trace::{self, TraceContext};
-use libra_proto::types::{
-    JobId, SessionId, UserName, cannot_set, job_property_set_by, stored_group,
-};
+use libra_proto::types::{JobId, SessionId, cannot_set, job_property_set_by};
 use libra_raft::registry::SHARED_SESSION;
 use serde_json::Value;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 use uuid::Uuid;
@@ -22,7 +19,7 @@ use uuid::Uuid;
 use crate::statements::dbt::label_dbt_statement;
 use crate::statements::tags::check_tags;
 use crate::{
-    Allowed, Caller, ErrorCode, FieldError, NewClientSession, Service, ServiceError,
+    Allowed, Caller, ErrorCode, FieldError, NewClientSession, ServiceError, StatementService,
     StatementSnapshot, client_session_id,
 };
 
@@ -70,7 +67,7 @@ pub struct Submitted {
 pub(crate) const MAX_TIMEOUT_SECONDS: f64 = 31_536_000.0;
 const MAX_DESCRIPTION_BYTES: usize = 4096;
 
-impl Service {
+impl StatementService {
     /// Accepts a statement. When this returns, the statement is durable and visible on all nodes.
     ///
     /// # Errors
@@ -81,7 +78,7 @@ impl Service {
         submission: Submission,
     ) -> Result<Submitted, ServiceError> {
         caller.may_run()?;
-        self.refuse_while_draining()?;
+        self.core.refuse_while_draining()?;
         self.validate(&submission)?;
         let span = trace::child(|| submit_span(&submission));
         let context = trace::context_of(&span).or(submission.trace_context.clone());
@@ -92,10 +89,10 @@ impl Service {
         // Only requests without an Idempotency-Key are refused while Spark is down. A request with a key may be a
         // repetition, which must still find its statement.
         if submit.idempotency_key.is_empty() {
-            self.refuse_if_dead(&self.endpoint_of(&submit))?;
+            self.servers.refuse_if_dead(&self.endpoint_of(&submit))?;
         }
         if let Ok(session) = submit.session_id.parse() {
-            self.wait_for_drain(caller, &session).await;
+            self.sessions.wait_for_drain(caller, &session).await;
         }
         let creates = submit.create_if_missing.is_some();
         let shared = submit.session_id == SHARED_SESSION && !creates;
@@ -140,7 +137,7 @@ impl Service {
     /// Returns the name of the endpoint that will run the statement; empty if the statement's session is unknown.
     fn endpoint_of(&self, submit: &Submit) -> String {
         let id = submit.session_id.parse::<SessionId>().ok();
-        let live = self.view(|registry| {
+        let live = self.core.view(|registry| {
             let session = id.and_then(|id| registry.session(&id));
             let session = session.filter(|session| session.state().is_live());
             session.map(|session| session.endpoint.clone())
@@ -180,11 +177,11 @@ impl Service {
         loop {
             let session = submit.session_id.parse::<SessionId>();
             let kind = command::Kind::Submit(submit.clone());
-            match (self.propose(caller, kind).await, &session) {
+            match (self.core.propose(caller, kind).await, &session) {
                 (Err(error), Ok(session))
                     if error.code == ErrorCode::SessionClosed
                         && submit.create_if_missing.is_some()
-                        && self.until_closed(session, until).await => {}
+                        && self.sessions.until_closed(session, until).await => {}
                 // `session.default` or the pool was changed after the session was chosen. So it is chosen again.
                 (Err(error), _)
                     if matches!(
@@ -195,13 +192,13 @@ impl Service {
                     if Instant::now() >= until {
                         return Err(ServiceError::no_leader(false));
                     }
-                    self.read_index(caller).await?;
-                    self.send_to_default(caller, &mut submit)?;
+                    self.core.read_index(caller).await?;
+                    self.sessions.send_to_default(caller, &mut submit)?;
                 }
                 // The endpoint was drained or removed after it was chosen. So another one is chosen.
                 (Err(error), _) if error.code == ErrorCode::EndpointNotFound => {
                     let is_other = match &mut submit.create_if_missing {
-                        Some(create) => self.place(create)?,
+                        Some(create) => self.servers.place(create)?,
                         None => false,
                     };
                     if !is_other {
@@ -211,18 +208,6 @@ impl Service {
                 (answer, _) => return answer,
             }
         }
-    }
-
-    /// Waits until a session is no longer closing. Returns false if `until` passes before that.
-    pub(crate) async fn until_closed(&self, session: &SessionId, until: Instant) -> bool {
-        let mut waiter = self.inner.waiters.session_waiter(session);
-        while self.is_closing(session) {
-            let changed = timeout_at(until, waiter.changed()).await;
-            if !matches!(changed, Ok(Ok(()))) {
-                return false;
-            }
-        }
-        Instant::now() < until
     }
 
     /// Accepts a statement and waits for its end, at most for `wait`.
@@ -248,7 +233,10 @@ impl Service {
             return Ok(accepted);
         };
         if !statement.has_ended() {
-            let read = self.read_index(&self.with_new_deadline(caller)).await;
+            let read = self
+                .core
+                .read_index(&self.core.with_new_deadline(caller))
+                .await;
             read.map_err(|_| ServiceError::no_leader(true))?;
             statement = self.look_up(caller, job, None)?;
         }
@@ -297,7 +285,7 @@ impl Service {
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
-        let limit = self.config().limits.code_bytes;
+        let limit = self.core.config().limits.code_bytes;
         let parameters = request.parameters.as_ref().map(Value::to_string);
         let bytes = request.code.len() + parameters.map_or(0, |it| it.len());
         if bytes > limit {
@@ -313,15 +301,19 @@ impl Service {
     ) -> Result<Submit, ServiceError> {
         let request = submission.request;
         let reuse = self.wanted_reuse(&request, submission.source);
-        let pool = request.pool.unwrap_or_else(|| self.default_pool(caller));
-        self.check_pool(caller, &pool)?;
-        let mode = self.mode(caller).await?;
-        let group = self.group_for(caller, &pool);
+        let pool = request
+            .pool
+            .unwrap_or_else(|| self.pools.default_pool(caller));
+        self.pools.check_pool(caller, &pool)?;
+        let mode = self.sessions.mode(caller).await?;
+        let group = self.pools.group_for(caller, &pool);
         let is_client = submission.client.is_some();
         let (session, create_if_missing) = match (submission.client, mode) {
             (Some(Client::InOpenSession | Client::InOrder), _) => (submission.session, None),
             (_, Mode::Shared | Mode::Unspecified)
-                if !self.means_default(caller, &submission.session, &group) =>
+                if !self
+                    .sessions
+                    .means_default(caller, &submission.session, &group) =>
             {
                 return Err(ServiceError::unknown_session(submission.session));
             }
@@ -332,32 +324,44 @@ impl Service {
                     spark_session_id: Uuid::new_v4().to_string(),
                     // Uses the Spark application of the session that the request names, because starting another
                     // application takes long.
-                    host: self.is_exclusive(&group).then_some(submission.session),
+                    host: self
+                        .servers
+                        .is_exclusive(&group)
+                        .then_some(submission.session),
                     pool: pool.clone(),
                     ..NewClientSession::default()
                 };
-                let session = self.client_session(&id);
+                let session = self.sessions.client_session(&id);
                 let is_live = session.is_some_and(|it| it.state().is_live());
                 // A live session already has its application. So the command that creates the session is left out,
                 // because preparing that command would cost a commit.
-                let create = if is_live && self.is_exclusive(&group) {
+                let create = if is_live && self.servers.is_exclusive(&group) {
                     None
                 } else {
-                    Some(self.client_session_command(caller, &id, new).await?)
+                    Some(
+                        self.sessions
+                            .client_session_command(caller, &id, new)
+                            .await?,
+                    )
                 };
                 (id, create)
             }
             (None, Mode::Isolated) => {
-                let id = self.resolve_session(caller, &submission.session);
-                let conf = self.earlier_conf(&id).unwrap_or_default();
-                let create =
-                    self.create_command(id.to_string(), &caller.user, &group, conf, None)?;
+                let id = self.sessions.resolve_session(caller, &submission.session);
+                let conf = self.sessions.earlier_conf(&id).unwrap_or_default();
+                let create = self.sessions.create_command(
+                    id.to_string(),
+                    &caller.user,
+                    &group,
+                    conf,
+                    None,
+                )?;
                 (id, Some(create))
             }
             (None, Mode::Shared | Mode::Unspecified) => (submission.session, None),
         };
         let refused = job_property_set_by(&request.code);
-        let mut access = self.statement_access(caller);
+        let mut access = self.rights.statement_access(caller);
         access.is_reader |= caller.only_reads;
         let mut submit = Submit {
             failed: refused.map(|key| Box::new(cannot_set(key))),
@@ -393,35 +397,9 @@ impl Service {
         };
         label_dbt_statement(&mut submit);
         if !is_client && mode != Mode::Isolated {
-            self.send_to_default(caller, &mut submit)?;
+            self.sessions.send_to_default(caller, &mut submit)?;
         }
         Ok(submit)
-    }
-
-    pub(crate) fn create_command(
-        &self,
-        session_id: String,
-        user: &UserName,
-        group: &str,
-        conf: BTreeMap<String, String>,
-        timeout: Option<Duration>,
-    ) -> Result<CreateSession, ServiceError> {
-        let default = self.config().session.idle_timeout;
-        let timeout = timeout.or(default).unwrap_or_default();
-        let mut create = CreateSession {
-            session_id,
-            user: user.to_string(),
-            server_group: stored_group(group),
-            // 0 = the node with the fewest sessions.
-            owner_node: 0,
-            spark_session_id: Uuid::new_v4().to_string(),
-            conf,
-            idle_timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
-            reopen: true,
-            ..CreateSession::default()
-        };
-        self.place(&mut create)?;
-        Ok(create)
     }
 }
 

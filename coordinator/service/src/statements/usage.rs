@@ -7,7 +7,7 @@ use std::ops::Range;
 use libra_proto::registry::Usage;
 use libra_storage::history::{DailyCoreTimes, NamedUsage, UsageBy, UsageReport};
 
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, ServiceError, StatementService};
 
 /// What a statement has consumed so far, as counted by Libra's plug-in in Spark.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub struct DailyUsage {
 /// A sum, and the names of the stored sums that it consists of.
 type SumWithParts = (NamedUsage, Vec<String>);
 
-impl Service {
+impl StatementService {
     /// Returns what a statement has consumed so far. `None` if it had no tasks and used no table yet, or if Spark has no
     /// plug-in.
     pub(crate) fn measured_usage(
@@ -49,7 +49,7 @@ impl Service {
         endpoint: &str,
         operation_id: &str,
     ) -> Option<MeasuredUsage> {
-        let operation = self.spark_operation(endpoint, operation_id)?;
+        let operation = self.servers.spark_operation(endpoint, operation_id)?;
         let measured = MeasuredUsage {
             usage: Usage {
                 core_ms: operation.core_ms,
@@ -89,7 +89,7 @@ impl Service {
         Ok(sums.into_iter().map(|(sum, _)| sum).collect())
     }
 
-    /// Like [`Service::usage`], with the daily core times of the first `named` sums.
+    /// Like [`StatementService::usage`], with the daily core times of the first `named` sums.
     ///
     /// # Errors
     /// When there is no leader, or the history cannot be read.
@@ -105,7 +105,7 @@ impl Service {
         let others = parts.split_off(named.min(parts.len())).concat();
         parts.push(others);
         let days = self
-            .inner
+            .core
             .registry
             .history
             .daily_core_times(report(caller, by, period_ms), parts)
@@ -122,9 +122,9 @@ impl Service {
         by: Grouping,
         period_ms: Range<u64>,
     ) -> Result<Vec<SumWithParts>, ServiceError> {
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         let stored = self
-            .inner
+            .core
             .registry
             .history
             .usage(report(caller, by, period_ms))
@@ -135,9 +135,9 @@ impl Service {
                 .into_iter()
                 .map(|it| (it.clone(), vec![it.name]))
                 .collect(),
-            Grouping::UserGroup => {
-                self.view(|registry| by_group(&stored, |user| registry.groups_of(user)))
-            }
+            Grouping::UserGroup => self
+                .core
+                .view(|registry| by_group(&stored, |user| registry.groups_of(user))),
         })
     }
 }

@@ -11,9 +11,9 @@ use libra_raft::registry::{self, Registry, holds_slot};
 
 use crate::spark::group_load::GroupLoad;
 use crate::spark::locks::describe_wait;
-use crate::{BackgroundService, Service};
+use crate::{BackgroundService, StatementService};
 
-impl Service {
+impl StatementService {
     /// Finds out what the statements in `records` wait for. Those that wait for nothing are left out. Reads each queue
     /// only once.
     pub(crate) fn waiting_for<'a>(
@@ -27,7 +27,7 @@ impl Service {
         let queued = queued.map(|(job, waiting)| {
             let is_paused = waiting.reason == registry::WaitReason::PoolPaused;
             let statement = registry.statement(job).filter(|_| !is_paused);
-            let defect = statement.and_then(|it| self.describe_defect(&it.endpoint));
+            let defect = statement.and_then(|it| self.servers.describe_defect(&it.endpoint));
             let mut job_ids = Vec::new();
             let reason = match waiting.reason {
                 registry::WaitReason::EarlierStatement(first) => {
@@ -87,7 +87,7 @@ impl Service {
     /// Why an elastic group has fewer ready servers than it needs, with details. `None` if it has enough, or has not
     /// decided yet to launch another.
     fn waiting_for_server(&self, registry: &Registry, name: &str) -> Option<(WaitReason, String)> {
-        let options = self.options();
+        let options = self.core.options();
         let group = GroupLoad::read(
             registry,
             &options.config,
@@ -130,7 +130,9 @@ impl Service {
         registry: &Registry,
         statement: &StatementRecord,
     ) -> Option<WaitingFor> {
-        let operation = self.spark_operation(&statement.endpoint, &statement.operation_id)?;
+        let operation = self
+            .servers
+            .spark_operation(&statement.endpoint, &statement.operation_id)?;
         let wait = operation.waits_for.as_ref()?;
         let jobs = registry.jobs_of_operations(&wait.operations);
         Some(WaitingFor {
@@ -148,7 +150,9 @@ impl Service {
         registry: &Registry,
         statement: &StatementRecord,
     ) -> Option<WaitingFor> {
-        let operation = self.spark_operation(&statement.endpoint, &statement.operation_id)?;
+        let operation = self
+            .servers
+            .spark_operation(&statement.endpoint, &statement.operation_id)?;
         let wait = operation.core_wait.as_ref()?;
         let jobs = registry.jobs_of_operations(&wait.holders);
         let message = match wait.spared_work.join(", ").as_str() {
@@ -164,18 +168,6 @@ impl Service {
         })
     }
 
-    /// The number of running statements whose tasks all wait for cores, by pool.
-    pub(crate) fn count_core_waits(&self, registry: &Registry) -> BTreeMap<String, u64> {
-        let mut counts = BTreeMap::new();
-        for statement in registry.running_statements() {
-            let operation = self.spark_operation(&statement.endpoint, &statement.operation_id);
-            if operation.is_some_and(|it| it.core_wait.is_some()) {
-                *counts.entry(statement.pool.clone()).or_default() += 1;
-            }
-        }
-        counts
-    }
-
     /// If a running statement has no core because Spark still computes ended statements, returns those statements.
     fn waiting_for_ended(
         &self,
@@ -186,7 +178,9 @@ impl Service {
             return None;
         }
         let has_tasks = |operation_id: &str| {
-            let operation = self.spark_operation(&statement.endpoint, operation_id);
+            let operation = self
+                .servers
+                .spark_operation(&statement.endpoint, operation_id);
             operation.is_some_and(|operation| operation.running_tasks > 0)
         };
         let kept = registry.kept_slots(&statement.endpoint);
@@ -203,7 +197,7 @@ impl Service {
     /// Whether the node that owns the statement's session cannot reach the session's Spark endpoint. If another node
     /// is the owner, the answer is what that node has reported to the leader.
     fn is_endpoint_unreachable(&self, registry: &Registry, job: JobId) -> bool {
-        let options = self.options();
+        let options = self.core.options();
         let Some(statement) = registry.statement(job) else {
             return false;
         };
@@ -214,7 +208,7 @@ impl Service {
         if owner == options.node_id {
             return options.endpoints.is_up(endpoint) == Some(false);
         }
-        let mut unreachable = self.unreachable().into_iter();
+        let mut unreachable = self.core.unreachable().into_iter();
         unreachable.any(|pair| pair.node_id == owner.0 && pair.endpoint == endpoint)
     }
 }
@@ -222,7 +216,7 @@ impl Service {
 impl BackgroundService {
     /// The number of running statements whose tasks all wait for cores, by pool.
     pub fn statements_waiting_for_core(&self) -> BTreeMap<String, u64> {
-        self.view(|registry| self.count_core_waits(registry))
+        self.view(|registry| self.pools.count_core_waits(registry))
     }
 }
 

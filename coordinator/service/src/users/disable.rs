@@ -5,9 +5,9 @@ use libra_proto::registry::{DisableUser, command};
 
 use super::lists::work_of;
 use crate::auth::tokens::user_name_error;
-use crate::{Caller, ErrorCode, Service, ServiceError};
+use crate::{Caller, ErrorCode, ServiceError, UserService};
 
-impl Service {
+impl UserService {
     /// Locks a user out of all nodes, and ends their sessions, statements and batches. Tokens, groups, grants and tables
     /// stay. With `force`, Libra need not know the user.
     ///
@@ -20,7 +20,7 @@ impl Service {
         force: bool,
     ) -> Result<ChangeUserResponse, ServiceError> {
         caller.may_administer()?;
-        let name = &*self.user_named(name);
+        let name = &*self.auth.user_named(name);
         if let Some(error) = user_name_error("user", name) {
             return Err(ServiceError::invalid_fields(vec![error]));
         }
@@ -30,8 +30,10 @@ impl Service {
                 format!("`{name}` is your own user"),
             ));
         }
-        self.catch_up(caller).await?;
-        let (is_known, work) = self.view(|it| (it.user(name).is_some(), work_of(it, name)));
+        self.core.catch_up(caller).await?;
+        let (is_known, work) = self
+            .core
+            .view(|it| (it.user(name).is_some(), work_of(it, name)));
         // After a typing error, the administrator must not believe that the user is out.
         if !is_known && !force && work == UserWork::default() {
             let message = format!(
@@ -41,13 +43,13 @@ impl Service {
         }
         let mut outcome = self.set_disabled(caller, name, true).await?;
         outcome.stopped = outcome.changed.then_some(work);
-        if !self.admins_among(&[name.to_owned()]).is_empty() {
+        if !self.rights.admins_among(&[name.to_owned()]).is_empty() {
             outcome.warnings.push(format!(
                 "The views of {name} still have an administrator's rights. Hand them over before that role ends with a token or a \
                  group: libra admin users hand-over {name} --to USER"
             ));
         }
-        if !self.requires_authentication() {
+        if !self.auth.requires_authentication() {
             outcome
                 .warnings
                 .push("Authentication is off, so anybody can work under another name.".to_owned());
@@ -65,7 +67,7 @@ impl Service {
         name: &str,
     ) -> Result<ChangeUserResponse, ServiceError> {
         caller.may_administer()?;
-        let name = &*self.user_named(name);
+        let name = &*self.auth.user_named(name);
         self.user(caller, name).await?;
         self.set_disabled(caller, name, false).await
     }
@@ -80,7 +82,7 @@ impl Service {
             user: name.to_owned(),
             disabled,
         });
-        let changed = self.change_on_all_nodes(caller, change).await?;
+        let changed = self.core.change_on_all_nodes(caller, change).await?;
         let user = self
             .user(&caller.clone().with_stale_reads(true), name)
             .await?

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use libra_config::Authentication;
 use libra_proto::admin::{ChangeGroupResponse, ExternalMember, Group};
 use libra_proto::registry::{ChangeGroup, GroupSource, command};
 use libra_proto::types::sorted_names;
 use libra_raft::registry::Registry;
 
 use crate::auth::tokens::{name_error, user_name_error};
-use crate::{Caller, ErrorCode, FieldError, Role, Service, ServiceError};
+use crate::{Caller, ErrorCode, FieldError, Role, ServiceError, UserService};
 
 const MAX_USERS_PER_CALL: usize = 1_000;
 
@@ -26,15 +25,16 @@ impl Groups {
     }
 }
 
-impl Service {
+impl UserService {
     /// Returns the groups that have members, or that a grant, a pool or a role names. Sorted by name.
     ///
     /// # Errors
     /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn groups(&self, caller: &Caller) -> Result<Vec<Group>, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         Ok(self
+            .core
             .view(|it| self.all_groups(it))
             .0
             .into_values()
@@ -70,7 +70,7 @@ impl Service {
                 groups.entry(name).grants += 1;
             }
         }
-        for pool in registry.pools().map(|it| self.with_members(it)) {
+        for pool in registry.pools().map(|it| self.pools.with_members(it)) {
             for name in sorted_names(
                 pool.open_to
                     .iter()
@@ -80,7 +80,7 @@ impl Service {
                 groups.entry(&name).pools.push(pool.name.clone());
             }
         }
-        let security = &self.inner.options.config.security;
+        let security = &self.core.options.config.security;
         for (role, members) in [
             (Role::Viewer, &security.viewers),
             (Role::Admin, &security.admins),
@@ -102,14 +102,14 @@ impl Service {
         group: &str,
         users: &[String],
     ) -> Result<ChangeGroupResponse, ServiceError> {
-        let users: &[_] = &Vec::from_iter(users.iter().map(|it| self.user_named(it)));
+        let users: &[_] = &Vec::from_iter(users.iter().map(|it| self.auth.user_named(it)));
         let change = self.checked_change(caller, group, users).await?;
         let warnings = [
             self.warning_about(users, "New to Libra, so check the spelling", |it, user| {
                 it.user(user).is_none()
             }),
             self.warning_about(users, "Disabled", Registry::is_disabled),
-            (!self.requires_authentication())
+            (!self.auth.requires_authentication())
                 .then(|| "Authentication is off, so groups have no effect.".to_owned()),
         ];
         self.commit_members(caller, change, warnings.into_iter().flatten().collect())
@@ -127,19 +127,21 @@ impl Service {
         group: &str,
         users: &[String],
     ) -> Result<ChangeGroupResponse, ServiceError> {
-        let users: &[_] = &Vec::from_iter(users.iter().map(|it| self.user_named(it)));
+        let users: &[_] = &Vec::from_iter(users.iter().map(|it| self.auth.user_named(it)));
         let change = self.checked_change(caller, group, users).await?;
         let own = caller
             .identity()
             .filter(|it| users.contains(&it.user.to_string()));
-        if own.is_some_and(|own| self.view(|it| self.present_role(it, own, group)) != Role::Admin) {
+        if own.is_some_and(|own| {
+            self.core.view(|it| self.auth.present_role(it, own, group)) != Role::Admin
+        }) {
             let message = format!("without the group `{group}` you would be no administrator");
             return Err(ServiceError::new(ErrorCode::OwnAccount, message));
         }
-        let external = self.view(|it| external_members(it, &change));
+        let external = self.core.view(|it| external_members(it, &change));
         let (staying, forgotten): (Vec<_>, Vec<_>) = external
             .into_iter()
-            .partition(|(_, source)| self.is_in_use(*source));
+            .partition(|(_, source)| self.auth.is_in_use(*source));
         let warning = self.warning_about(users, "Not a member", |it, user| {
             !it.groups_of(user).contains(&change.group)
         });
@@ -149,14 +151,14 @@ impl Service {
             forget_external,
             ..change
         };
-        let admins = self.admins_among(users);
+        let admins = self.rights.admins_among(users);
         let mut outcome = self
             .commit_members(caller, change, Vec::from_iter(warning))
             .await?;
         if staying.is_empty() {
             outcome
                 .warnings
-                .extend(self.warnings_about_former_admins(&admins));
+                .extend(self.rights.warnings_about_former_admins(&admins));
             return Ok(outcome);
         }
         let sentences = staying.iter().map(|(user, source)| {
@@ -196,7 +198,7 @@ impl Service {
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
-        self.catch_up(caller).await?;
+        self.core.catch_up(caller).await?;
         Ok(ChangeGroup {
             group: group.to_owned(),
             users: sorted_names(users),
@@ -212,9 +214,15 @@ impl Service {
     ) -> Result<ChangeGroupResponse, ServiceError> {
         let name = change.group.clone();
         let changed = self
+            .core
             .change_on_all_nodes(caller, command::Kind::ChangeGroup(change))
             .await?;
-        let group = Some(self.view(|it| self.all_groups(it)).entry(&name).clone());
+        let group = Some(
+            self.core
+                .view(|it| self.all_groups(it))
+                .entry(&name)
+                .clone(),
+        );
         Ok(ChangeGroupResponse {
             changed,
             group,
@@ -229,26 +237,14 @@ impl Service {
         text: &str,
         applies: impl Fn(&Registry, &str) -> bool,
     ) -> Option<String> {
-        let names =
-            self.view(|registry| sorted_names(users.iter().filter(|it| applies(registry, it))));
+        let names = self
+            .core
+            .view(|registry| sorted_names(users.iter().filter(|it| applies(registry, it))));
         (!names.is_empty()).then(|| format!("{text}: {}.", names.join(", ")))
     }
 
-    /// Whether users can still log in with groups of this source.
-    pub(crate) fn is_in_use(&self, source: GroupSource) -> bool {
-        let methods = self.authentication_methods();
-        match source {
-            GroupSource::IdentityProvider => {
-                self.has_sign_on() || methods.contains(&Authentication::Jwt)
-            }
-            GroupSource::Ldap => self.accepts_passwords(),
-            GroupSource::Certificate => methods.contains(&Authentication::Certificate),
-            GroupSource::Unspecified => false,
-        }
-    }
-
     fn where_to_remove(&self, source: GroupSource) -> String {
-        let security = &self.inner.options.config.security;
+        let security = &self.core.options.config.security;
         match source {
             GroupSource::IdentityProvider => format!("a group of the identity provider {}: remove the user there", security.jwt.issuer),
             GroupSource::Ldap => format!("a group in LDAP: remove the user at {}, below {}", security.ldap.url, security.ldap.group_base),

@@ -75,9 +75,9 @@ impl BackgroundService {
     /// Commits the uses that this node sees. Never returns.
     pub async fn record_uses(self) {
         loop {
-            let uses = self.inner.recent_uses.take_unreported();
+            let uses = self.auth.recent_uses.take_unreported();
             if uses.is_empty() {
-                self.inner.recent_uses.added.notified().await;
+                self.auth.recent_uses.added.notified().await;
                 continue;
             }
             let (caller, note) = (
@@ -85,7 +85,7 @@ impl BackgroundService {
                 command::Kind::NoteUses(NoteUses { uses }),
             );
             if self.propose(&caller, note).await.is_err() {
-                self.inner.recent_uses.forget_reported();
+                self.auth.recent_uses.forget_reported();
             }
             sleep(PAUSE).await;
         }

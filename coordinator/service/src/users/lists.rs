@@ -7,18 +7,18 @@ use libra_proto::registry::{TokenRecord, UserRecord};
 use libra_raft::registry::Registry;
 
 use crate::auth::tokens::{describe_token, is_active};
-use crate::{Caller, ErrorCode, Role, Service, ServiceError};
+use crate::{Caller, ErrorCode, Role, ServiceError, UserService};
 
-impl Service {
+impl UserService {
     /// Returns all users, sorted by name.
     ///
     /// # Errors
     /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn users(&self, caller: &Caller) -> Result<Vec<User>, ServiceError> {
         caller.may_observe()?;
-        self.catch_up(caller).await?;
-        let now_ms = self.now_ms();
-        Ok(self.view(|registry| {
+        self.core.catch_up(caller).await?;
+        let now_ms = self.core.now_ms();
+        Ok(self.core.view(|registry| {
             let mut tokens: BTreeMap<&str, Vec<&TokenRecord>> = BTreeMap::new();
             for token in live_tokens(registry, now_ms) {
                 tokens.entry(&token.user).or_default().push(token);
@@ -35,20 +35,23 @@ impl Service {
     /// # Errors
     /// When there is no such user, a plain user asks for somebody else, or there is no leader.
     pub async fn user(&self, caller: &Caller, name: &str) -> Result<GetUserResponse, ServiceError> {
-        let name = &*self.user_named(name);
+        let name = &*self.auth.user_named(name);
         let is_own = caller.user().as_str() == name;
         if !is_own {
             caller.may_observe()?;
         }
-        self.catch_up(caller).await?;
-        let (now_ms, sees_tokens) = (self.now_ms(), is_own || caller.may_administer().is_ok());
+        self.core.catch_up(caller).await?;
+        let (now_ms, sees_tokens) = (
+            self.core.now_ms(),
+            is_own || caller.may_administer().is_ok(),
+        );
         // The registry learns of a user only a moment after the first request.
         let newcomer = is_own.then(|| UserRecord {
             user: name.to_owned(),
             external: caller.identity().and_then(|it| it.external.clone()),
             ..UserRecord::default()
         });
-        self.view(|registry| {
+        self.core.view(|registry| {
             let unknown = || {
                 ServiceError::new(
                     ErrorCode::UserNotFound,
@@ -83,6 +86,7 @@ impl Service {
         User {
             name: user.user.clone(),
             role: self
+                .auth
                 .role(
                     of_tokens.unwrap_or_default(),
                     &user.user,

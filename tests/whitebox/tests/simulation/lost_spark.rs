@@ -41,7 +41,11 @@ pub(crate) async fn spark_servers_die(world: World) -> Result<()> {
     let second = format!("sc://{}:{}", spark::HOST, spark::SECOND_PORT);
     let added = world.at(leader, move |inside| async move {
         let caller = inside.service.caller(Instant::now());
-        inside.service.add_endpoint(&caller, &second, 0).await
+        inside
+            .service
+            .servers
+            .add_endpoint(&caller, &second, 0)
+            .await
     });
     added.await??;
     let until = Instant::now() + LOAD_DURATION;

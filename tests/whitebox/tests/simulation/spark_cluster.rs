@@ -234,7 +234,13 @@ impl Process {
             let id = self.spec.id.clone();
             let answer = self.world.at(node, |inside| async move {
                 let caller = inside.service.caller(Instant::now());
-                Box::pin(inside.service.on_driver_report(&caller, &id, report)).await
+                Box::pin(
+                    inside
+                        .service
+                        .servers
+                        .on_driver_report(&caller, &id, report),
+                )
+                .await
             });
             if let Ok(Ok(answer)) = answer.await {
                 self.spec.coordinators = answer.coordinators;

@@ -48,7 +48,7 @@ impl World {
         self.tell(format!("submit at node {at}: {code}"));
         self.at(at, |inside| async move {
             let caller = inside.service.caller(Instant::now());
-            let submitted = Box::pin(inside.service.submit(&caller, submission)).await?;
+            let submitted = Box::pin(inside.service.statements.submit(&caller, submission)).await?;
             Ok(submitted.statement.record)
         })
         .await
@@ -81,7 +81,11 @@ impl World {
     ) -> Result<Result<Arc<StatementRecord>, ServiceError>> {
         self.at(at, move |inside| async move {
             let caller = inside.service.caller(Instant::now());
-            let found = inside.service.statement(&caller, job, None).await?;
+            let found = inside
+                .service
+                .statements
+                .statement(&caller, job, None)
+                .await?;
             Ok(found.record)
         })
         .await
@@ -135,7 +139,7 @@ impl World {
     pub(crate) async fn bytes(&self, at: u64, job: JobId) -> Result<Vec<u8>> {
         let bytes = self.at(at, move |inside| async move {
             let caller = inside.service.caller(Instant::now());
-            let open = inside.service.result(&caller, job, None).await?;
+            let open = inside.service.results.result(&caller, job, None).await?;
             let mut bytes = Vec::new();
             if let Some(reader) = open.reader {
                 let mut parts = Box::pin(reader.arrow_stream());

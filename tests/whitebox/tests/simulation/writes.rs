@@ -135,7 +135,7 @@ impl World {
         let acknowledged = || async {
             let cancelled = self.at(at, move |inside| async move {
                 let caller = inside.service.caller(Instant::now());
-                inside.service.cancel(&caller, job, None).await
+                inside.service.statements.cancel(&caller, job, None).await
             });
             Ok(cancelled.await?.is_ok())
         };

@@ -83,7 +83,7 @@ pub(crate) async fn health(
     credentials: RequestCredentials,
     _: JsonRequest,
 ) -> Response {
-    let health = api.service().health();
+    let health = api.services().cluster.health();
     // The status is public. The components need a valid credential.
     let is_known = credentials
         .for_diagnosis()
@@ -118,8 +118,8 @@ pub(crate) async fn readiness(
     Extension(Arrival(arrival)): Extension<Arrival>,
     _: JsonRequest,
 ) -> Response {
-    let caller = api.service().caller(arrival);
-    let view = match api.service().ready(&caller).await {
+    let caller = api.services().core.caller(arrival);
+    let view = match api.services().cluster.ready(&caller).await {
         Ok(()) => HealthView::UP,
         Err(reason) => {
             let details = BTreeMap::from([("reason".to_owned(), Value::from(reason))]);

@@ -63,7 +63,7 @@ pub(crate) struct TagView {
 }
 
 fn families(api: &Api) -> Vec<MetricFamily> {
-    api.metrics().refresh(api.service().node_load());
+    api.metrics().refresh(api.services().cluster.node_load());
     api.metrics().registry().gather()
 }
 

@@ -83,7 +83,7 @@ pub(crate) async fn index(State(api): State<Api>, _: JsonRequest) -> Response {
 /// Checks that the sender may read metrics: only admins and viewers may, unless the configuration opens metrics to
 /// all.
 async fn may_measure(api: &Api, credentials: &RequestCredentials) -> Result<(), Problem> {
-    if api.service().options().config.security.open_metrics {
+    if api.services().core.options().config.security.open_metrics {
         return Ok(());
     }
     let access = credentials.for_diagnosis().access(api).await;
@@ -106,11 +106,11 @@ pub(crate) async fn prometheus_text(
     let mut query = Query::of(&uri, &["stale"]);
     query.flag("stale");
     query.finish()?;
-    api.metrics().refresh(api.service().node_load());
+    api.metrics().refresh(api.services().cluster.node_load());
     let text = TextEncoder::new().encode_to_string(&api.metrics().registry().gather());
     let mut text = text.map_err(ServiceError::internal)?;
-    let service = api.service();
-    if service.leader().is_none() && service.requires_authentication() {
+    let services = api.services();
+    if services.core.leader().is_none() && services.auth.requires_authentication() {
         text.push_str(&format!("# Tokens are {LOCAL_TOKEN_CHECK}.\n"));
     }
     let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");

@@ -36,8 +36,9 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     };
     let after = query.parsed::<BatchId>("after", "a batch id, `batch-` and a number");
     query.finish()?;
-    let service = visit.api.service();
-    let page = service
+    let services = visit.api.services();
+    let page = services
+        .batches
         .batches(&visit.caller, &filter, after, PAGE_SIZE)
         .await?;
     let content = html! {
@@ -108,13 +109,19 @@ fn times(batch: &Batch) -> (u64, u64) {
 
 pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
-    let (service, caller) = (visit.api.service(), &visit.caller);
-    let batch = service
+    let (services, caller) = (visit.api.services(), &visit.caller);
+    let batch = services
+        .batches
         .batch(caller, id, tokio::time::Instant::now())
         .await?;
     let may_change = caller.owns(&batch.user);
     let log = if may_change {
-        Some(service.batch_log_end(caller, id, SHOWN_LOG_BYTES).await)
+        Some(
+            services
+                .batches
+                .batch_log_end(caller, id, SHOWN_LOG_BYTES)
+                .await,
+        )
     } else {
         None
     };
@@ -205,8 +212,8 @@ fn about(batch: &Batch, sees_address: bool) -> Markup {
 }
 
 pub(super) async fn cancel(BatchPath(id): BatchPath, visit: Visit) -> Result<Response, Problem> {
-    let service = visit.api.service();
-    service.cancel_batch(&visit.caller, id).await?;
+    let services = visit.api.services();
+    services.batches.cancel_batch(&visit.caller, id).await?;
     Ok(redirect_to(&format!("/batches/{id}")))
 }
 

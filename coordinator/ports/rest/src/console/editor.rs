@@ -29,9 +29,9 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let job = query.parsed::<JobId>("job", "a job id, `job-` and a number");
     let session = query.parsed::<SessionId>("session", "a session id");
     query.finish()?;
-    let (service, caller) = (visit.api.service(), &visit.caller);
+    let (services, caller) = (visit.api.services(), &visit.caller);
     let earlier = match job {
-        Some(job) => Some(service.statement(caller, job, None).await?),
+        Some(job) => Some(services.statements.statement(caller, job, None).await?),
         None => None,
     };
     let record = earlier
@@ -42,14 +42,14 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let of_record = || record.map(|it| caller.name_of_session(&it.session_id).to_owned());
     let session = session.or_else(of_record);
     let own = own_session(caller.user()).to_string();
-    let pools = service.pools(caller).await?;
+    let pools = services.pools.pools(caller).await?;
     let pools = pools.iter().map(|pool| pool.record.name.as_str());
     let pools: Vec<&str> = pools
-        .filter(|pool| service.may_use_pool(caller, pool))
+        .filter(|pool| services.pools.may_use_pool(caller, pool))
         .collect();
     let pool = record.map(|record| record.pool.clone());
     let pool = pool.filter(|pool| pools.contains(&pool.as_str()));
-    let pool = pool.unwrap_or_else(|| service.default_pool(caller));
+    let pool = pool.unwrap_or_else(|| services.pools.default_pool(caller));
     let content = html! {
         h1 { "SQL editor" }
         @if visit.role() == Role::Viewer {
@@ -108,9 +108,10 @@ fn own_session(user: &UserName) -> Uuid {
 /// The form field that selects the session. If `session.mode` is ISOLATED, the user can enter the name of a new
 /// session.
 async fn sessions(visit: &Visit, chosen: Option<String>) -> Result<Markup, ServiceError> {
-    let service = visit.api.service();
+    let services = visit.api.services();
     let all = SessionFilter::default();
-    let page = service
+    let page = services
+        .sessions
         .sessions(&visit.caller, &all, None, MAX_SESSIONS)
         .await?;
     let live = page
@@ -121,7 +122,7 @@ async fn sessions(visit: &Visit, chosen: Option<String>) -> Result<Markup, Servi
     let names: Vec<&str> = own
         .map(|session| visit.caller.name_of_session(&session.record.session_id))
         .collect();
-    let is_shared = service.config().session.mode != Mode::Isolated;
+    let is_shared = services.core.config().session.mode != Mode::Isolated;
     let first = || {
         names.first().map_or_else(
             || format!("console-{}", visit.caller.user()),
@@ -129,7 +130,7 @@ async fn sessions(visit: &Visit, chosen: Option<String>) -> Result<Markup, Servi
         )
     };
     if is_shared {
-        let (default, meaning) = if service.has_default_per_user() {
+        let (default, meaning) = if services.sessions.has_default_per_user() {
             (
                 "default, as in my REST calls",
                 "Both are yours alone. Each keeps its own USE, SET and temporary views.",
@@ -167,8 +168,9 @@ async fn history(visit: &Visit) -> Result<Markup, ServiceError> {
         user: Some(visit.caller.user().to_string()),
         ..StatementFilter::default()
     };
-    let service = visit.api.service();
-    let page = service
+    let services = visit.api.services();
+    let page = services
+        .statements
         .statements(&visit.caller, &own, None, HISTORY_LENGTH)
         .await?;
     let shown = page.statements;
@@ -208,7 +210,7 @@ pub(super) async fn names(
         return Ok(Json(Vec::new()));
     };
     let caller = head.caller(&api);
-    let names = api.service().names(&caller, &session, &names);
+    let names = api.services().sessions.names(&caller, &session, &names);
     Ok(Json(names.await?))
 }
 

@@ -30,7 +30,7 @@ async fn page(visit: &Visit, sentences: &[String]) -> Result<Response, Problem> 
         Listing::of(&mut query),
     );
     query.finish()?;
-    let groups = visit.api.service().groups(&visit.caller).await?;
+    let groups = visit.api.services().users.groups(&visit.caller).await?;
     let title = name
         .as_ref()
         .map_or("Groups".to_owned(), |name| format!("Group {name}"));
@@ -179,11 +179,15 @@ pub(super) async fn change(
         .filter(|it| !it.is_empty())
         .map(str::to_owned)
         .collect();
-    let (service, caller) = (visit.api.service(), &visit.caller);
+    let (services, caller) = (visit.api.services(), &visit.caller);
     let mut result = if form.leaves {
-        service.remove_members(caller, &form.group, &users).await?
+        services
+            .users
+            .remove_members(caller, &form.group, &users)
+            .await?
     } else {
-        service
+        services
+            .users
             .add_members(caller, form.group.trim(), &users)
             .await?
     };

@@ -24,8 +24,8 @@ const MAX_EVENT_INTERVAL: Duration = Duration::from_secs(10);
 /// Sends an event `change` when the page should refresh.
 pub(super) async fn follow(visit: Visit) -> Result<Response, Problem> {
     let open = visit.api.open_stream(&visit.caller)?;
-    let changes = visit.api.service().changes(visit.caller);
-    let checkups = visit.api.service().checkup_changes();
+    let changes = visit.api.services().core.changes(visit.caller);
+    let checkups = visit.api.services().cluster.checkup_changes();
     // The first event is sent at once, to confirm the connection.
     let state = (changes, checkups, open, Duration::ZERO);
     let events = stream::unfold(
@@ -53,8 +53,8 @@ pub(super) async fn follow(visit: Visit) -> Result<Response, Problem> {
 
 /// Returns whether this node accepts requests. Pages of other nodes call this too, hence the CORS header.
 pub(super) async fn ready(State(api): State<Api>) -> Response {
-    let caller = api.service().caller(Instant::now());
-    let status = match api.service().ready(&caller).await {
+    let caller = api.services().core.caller(Instant::now());
+    let status = match api.services().cluster.ready(&caller).await {
         Ok(()) => StatusCode::NO_CONTENT,
         Err(_) => StatusCode::SERVICE_UNAVAILABLE,
     };

@@ -29,13 +29,14 @@ pub(super) async fn section(
     period: Period,
     pools: &[PoolSnapshot],
 ) -> Result<Markup, Problem> {
-    let (service, Period { steps, step_ms }) = (visit.api.service(), period);
-    let now_ms = service.now_ms();
+    let (services, Period { steps, step_ms }) = (visit.api.services(), period);
+    let now_ms = services.core.now_ms();
     let first_step = now_ms.div_ceil(step_ms).saturating_sub(steps);
     let edges_ms: Vec<u64> = (0..=steps)
         .map(|step| (first_step + step) * step_ms)
         .collect();
-    let loads = service
+    let loads = services
+        .statements
         .loads(&visit.caller, edges_ms[0]..now_ms, step_ms)
         .await?;
     // The last step has not ended yet.

@@ -71,7 +71,8 @@ pub(super) async fn release(
 ) -> Result<Response, Problem> {
     if visit
         .api
-        .service()
+        .services()
+        .servers
         .release_locks(&visit.caller, &form.owner)
         .await?
     {

@@ -121,11 +121,14 @@ async fn page(
     uri: Uri,
 ) -> Result<Response, Problem> {
     let next = NextPage::of(&uri)?;
-    let service = api.service();
+    let services = api.services();
     if credentials.has_token() {
         // Waits for the newest data of the cluster, because another node may have created the token a moment ago.
         // Without a leader, the token is checked with this node's data.
-        let _ = service.catch_up(&service.caller(Instant::now())).await;
+        let _ = services
+            .core
+            .catch_up(&services.core.caller(Instant::now()))
+            .await;
     }
     match credentials.access(&api).await.caller() {
         Ok(_) => Ok(Redirect::to(&next.0).into_response()),
@@ -164,7 +167,8 @@ async fn log_in(
     Ok(match (caller, identity) {
         (Ok(caller), Some(identity)) => {
             match api
-                .service()
+                .services()
+                .auth
                 .browser_token(&caller, &token, &identity)
                 .await
             {
@@ -190,7 +194,7 @@ async fn begin_provider_login(
     let (next, origin) = (NextPage::of(&parts.uri)?, check_origin(&parts)?);
     let attempt = format!("{} {origin} {}", random_secret(), next.0);
     let back = format!("{origin}{PROVIDER_CALLBACK}");
-    match api.service().begin_login(&attempt, &back).await {
+    match api.services().auth.begin_login(&attempt, &back).await {
         Ok(url) => {
             let attempt = set_cookie(LOGIN_COOKIE, &attempt, LOGIN_COOKIE_SECONDS, &origin);
             Ok(([(header::SET_COOKIE, attempt)], Redirect::to(&url)).into_response())
@@ -216,11 +220,13 @@ async fn finish_provider_login(
         let error = ServiceError::new(ErrorCode::Unauthenticated, "no login is under way");
         return failed(&api, &credentials, &NextPage::default(), &error);
     };
-    let service = api.service();
-    let caller = service.caller(Instant::now());
+    let services = api.services();
+    let caller = services.core.caller(Instant::now());
     let caller = caller.with_address(credentials.peer.address);
     let back = format!("{origin}{PROVIDER_CALLBACK}");
-    let login = service.finish_login(&caller, &attempt, &back, &answer);
+    let login = services
+        .auth
+        .finish_login(&caller, &attempt, &back, &answer);
     match login.await {
         Ok((token, user)) => {
             let over = [(header::SET_COOKIE, set_cookie(LOGIN_COOKIE, "", 0, origin))];
@@ -240,16 +246,18 @@ async fn log_out(
     let mut query = Query::of(&parts.uri, &["user"]);
     let opened_by = query.parsed::<UserName>("user", "the user who has opened the page");
     query.finish()?;
-    let service = api.service();
+    let services = api.services();
     match credentials.access(&api).await.caller() {
         Ok(caller) => {
             if opened_by.is_some_and(|user| user != *caller.user()) {
                 // Another user has logged in since the page was opened, and stays logged in.
                 return Ok(Redirect::to("/").into_response());
             }
-            service.log_out(&caller).await?;
+            services.auth.log_out(&caller).await?;
             let user = caller.user().as_str();
-            service.audit_login("logout", user, credentials.peer.address, "");
+            services
+                .core
+                .audit_login("logout", user, credentials.peer.address, "");
         }
         Err(error) if error.code == ErrorCode::Unauthenticated => {}
         Err(error) => return Err(error.into()),
@@ -268,9 +276,11 @@ fn logged_in(
     user: &str,
     by: &str,
 ) -> Response {
-    let service = api.service();
-    service.audit_login("login", user, credentials.peer.address, by);
-    let lifetime = service.options().config.security.login.lifetime;
+    let services = api.services();
+    services
+        .core
+        .audit_login("login", user, credentials.peer.address, by);
+    let lifetime = services.core.options().config.security.login.lifetime;
     let cookie = set_cookie(TOKEN, token, lifetime.as_secs(), origin);
     ([(header::SET_COOKIE, cookie)], Redirect::to(&next.0)).into_response()
 }
@@ -293,12 +303,12 @@ fn login_page(api: &Api, next: &NextPage, error: Option<&ServiceError>) -> Respo
     let body = html! {
         h1 { "Libra" }
         @if let Some(alert) = alert { p role="alert" { (alert) } }
-        @if api.service().has_sign_on() {
+        @if api.services().auth.has_sign_on() {
             form method="post" action=(next.after("/login/provider")) {
                 button { "Log in with single sign-on" }
             }
         }
-        @if api.service().accepts_passwords() {
+        @if api.services().auth.accepts_passwords() {
             form method="post" action=(next.after("/login")) {
                 label for="name" { "Name" }
                 input #name name="name" autocomplete="username" autocapitalize="none" required;
@@ -307,7 +317,7 @@ fn login_page(api: &Api, next: &NextPage, error: Option<&ServiceError>) -> Respo
                 button { "Log in with password" }
             }
         }
-        @if api.service().accepts_tokens() {
+        @if api.services().auth.accepts_tokens() {
             form method="post" action=(next.after("/login")) {
                 label for="token" { "Token" }
                 input #token name="token" type="password" autocomplete="current-password" required;

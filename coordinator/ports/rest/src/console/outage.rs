@@ -36,8 +36,8 @@ pub(crate) async fn explain_outage<F: Future<Output = Response>>(
         return response;
     };
     let (checkup, status) = (
-        api.service().checkup(&caller).await,
-        api.service().cluster(),
+        api.services().cluster.checkup(&caller).await,
+        api.services().cluster.cluster(),
     );
     let content = html! {
         section.problem role="alert" {

@@ -22,14 +22,17 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let mut query = visit.head.read_query(&["period"]);
     let period = query.choice("period", &load::PERIODS).unwrap_or(load::HOUR);
     query.finish()?;
-    let service = visit.api.service();
-    let cluster = cluster(service.cluster());
+    let services = visit.api.services();
+    let cluster = cluster(services.cluster.cluster());
     let Overview {
         totals,
         pools,
         running,
         queued,
-    } = service.overview(&visit.caller, MAX_STATEMENTS).await?;
+    } = services
+        .cluster
+        .overview(&visit.caller, MAX_STATEMENTS)
+        .await?;
     let failed = newest_failures(&visit).await?;
     let with_slot: u64 = pools.iter().map(|pool| pool.load.running).sum();
     let without_core = pools.iter().map(|pool| pool.waiting_for_core).sum();
@@ -42,7 +45,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         @if visit.role() != Role::User {
             section #servers {
                 h2 { a href="/servers" { "Spark servers" } }
-                (servers::summary(service.spark_servers(&visit.caller).await?))
+                (servers::summary(services.cluster.spark_servers(&visit.caller).await?))
             }
         }
         (load::section(&visit, period, &pools).await?)
@@ -80,7 +83,8 @@ fn list(
 async fn running_batches(visit: &Visit) -> Result<Markup, ServiceError> {
     let all = visit
         .api
-        .service()
+        .services()
+        .batches
         .recent_batches(&visit.caller, Duration::ZERO)
         .await?;
     let shown: Vec<Batch> = all
@@ -120,8 +124,9 @@ async fn newest_failures(visit: &Visit) -> Result<Vec<StatementSnapshot>, Servic
         states: vec![StatementState::Failed],
         ..StatementFilter::default()
     };
-    let service = visit.api.service();
-    let page = service
+    let services = visit.api.services();
+    let page = services
+        .statements
         .statements(&visit.caller, &filter, None, MAX_STATEMENTS)
         .await?;
     Ok(page.statements)

@@ -70,7 +70,7 @@ impl FromRequestParts<Api> for Visit {
         let AnyHead(head) = AnyHead::from_request_parts(parts, api).await?;
         let caller = head.caller(api);
         Ok(Self {
-            checkup: api.service().checkup(&caller).await,
+            checkup: api.services().cluster.checkup(&caller).await,
             caller,
             api: api.clone(),
             head,
@@ -98,7 +98,7 @@ impl Visit {
 
     /// Creates a page. `path` selects the current entry of the navigation.
     pub(super) fn page(&self, title: &str, path: &str, content: &Markup) -> Response {
-        let cluster = self.api.service().cluster();
+        let cluster = self.api.services().cluster.cluster();
         let nodes = cluster.nodes.iter().map(|node| node.http.as_str());
         // The header `Content-Security-Policy` contains the nodes' addresses. Addresses with characters that have a
         // special meaning in this header are left out.

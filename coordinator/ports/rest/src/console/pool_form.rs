@@ -111,12 +111,12 @@ pub(super) async fn change(
     Form(fields): Fields,
 ) -> Result<Response, Problem> {
     let (change, paused) = change_of(fields);
-    let (service, caller) = (visit.api.service(), &visit.caller);
+    let (services, caller) = (visit.api.services(), &visit.caller);
     if !change.0.is_empty() {
-        service.put_pool(caller, &name, &change).await?;
+        services.pools.put_pool(caller, &name, &change).await?;
     }
     if let Some(paused) = paused {
-        service.pause_pool(caller, &name, paused).await?;
+        services.pools.pause_pool(caller, &name, paused).await?;
     }
     Ok(redirect_to("/pools"))
 }
@@ -124,24 +124,24 @@ pub(super) async fn change(
 pub(super) async fn make(visit: Visit, Form(mut fields): Fields) -> Result<Response, Problem> {
     let name = fields.iter().position(|(name, _)| name == "name");
     let name = name.map(|at| fields.swap_remove(at).1).unwrap_or_default();
-    let (service, caller) = (visit.api.service(), &visit.caller);
+    let (services, caller) = (visit.api.services(), &visit.caller);
     let refused = |allowed: &str| {
         let error = FieldError::new("name", name.as_str(), allowed);
         Problem::invalid(vec![error])
     };
     let pool = name.trim().parse::<PoolName>();
     let pool = pool.map_err(|error| refused(error.allowed))?;
-    let pools = service.pools(caller).await?;
+    let pools = services.pools.pools(caller).await?;
     if pools.iter().any(|known| known.record.name == pool.as_str()) {
         return Err(refused("a name that no other pool has"));
     }
     let (change, _) = change_of(fields);
-    service.put_pool(caller, &pool, &change).await?;
+    services.pools.put_pool(caller, &pool, &change).await?;
     Ok(redirect_to("/pools"))
 }
 
 pub(super) async fn remove(PoolPath(name): PoolPath, visit: Visit) -> Result<Response, Problem> {
-    let service = visit.api.service();
-    service.delete_pool(&visit.caller, &name).await?;
+    let services = visit.api.services();
+    services.pools.delete_pool(&visit.caller, &name).await?;
     Ok(redirect_to("/pools"))
 }

@@ -20,7 +20,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let changed = query.parsed::<PoolName>("change", "the name of a pool");
     let is_new = query.flag("new");
     query.finish()?;
-    let pools = visit.api.service().pools(&visit.caller).await?;
+    let pools = visit.api.services().pools.pools(&visit.caller).await?;
     let content = html! {
         div.title {
             h1 { "Pools" }
@@ -42,7 +42,12 @@ async fn form(
     pools: &[PoolSnapshot],
     changed: Option<PoolName>,
 ) -> Result<Markup, Problem> {
-    let groups = visit.api.service().server_groups(&visit.caller).await?;
+    let groups = visit
+        .api
+        .services()
+        .servers
+        .server_groups(&visit.caller)
+        .await?;
     let groups: Vec<&str> = groups.iter().map(|it| it.name.as_str()).collect();
     let Some(name) = changed else {
         return Ok(pool_form::of_new_pool(&groups));

@@ -13,7 +13,11 @@ use crate::problem::Problem;
 
 pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
-    let profile = visit.api.service().profile(&visit.caller, path.job, None);
+    let profile = visit
+        .api
+        .services()
+        .statements
+        .profile(&visit.caller, path.job, None);
     let content = match profile.await {
         Ok(profile) => html! {
             (explanation(path.job, &profile))

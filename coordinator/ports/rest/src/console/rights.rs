@@ -89,13 +89,18 @@ async fn list(
         user,
         object: None,
     };
-    visit.api.service().grants(&visit.caller, filter).await
+    visit
+        .api
+        .services()
+        .rights
+        .grants(&visit.caller, filter)
+        .await
 }
 
 /// Warns if grants protect nothing.
 pub(super) fn unless_enforced(visit: &Visit) -> Markup {
     html! {
-        @if !visit.api.service().checks_rights(&visit.caller) {
+        @if !visit.api.services().rights.checks_rights(&visit.caller) {
             p.waiting {
                 "Rights are not enforced: everybody may read and change all tables. Grants count once the setting "
                 code { "rights" } " is " code { "on" } "."
@@ -249,7 +254,8 @@ pub(super) async fn missing_of(visit: &Visit, statement: &StatementRecord) -> Ma
     let back = &format!("/statements/{}", JobId(statement.job));
     let lacked = visit
         .api
-        .service()
+        .services()
+        .rights
         .lacked_rights(&visit.caller, statement)
         .await;
     let open: Vec<_> = lacked
@@ -285,7 +291,8 @@ pub(super) async fn of_user(visit: &Visit, user: &str) -> Result<Markup, Problem
     };
     let rights = visit
         .api
-        .service()
+        .services()
+        .rights
         .rights_of_user(&visit.caller, question)
         .await?;
     Ok(html! {
@@ -314,7 +321,8 @@ pub(super) async fn show_user(uri: Uri, visit: Visit) -> Result<Response, Proble
     };
     let rights = visit
         .api
-        .service()
+        .services()
+        .rights
         .rights_of_user(&visit.caller, question)
         .await?;
     let title = format!("Rights of {user}");
@@ -373,7 +381,8 @@ async fn apply(visit: &Visit, fields: &Fields, change: GrantChange) -> Result<Re
         let grants = parse_grants(right, object, to, Naming::Sql)?;
         let outcome = visit
             .api
-            .service()
+            .services()
+            .rights
             .change_rights(&visit.caller, grants, change)
             .await?;
         has_changed |= outcome.changed;

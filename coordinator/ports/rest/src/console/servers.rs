@@ -29,18 +29,18 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["group"]);
     let only = query.parsed("group", "the name of a server group");
     query.finish()?;
-    let service = visit.api.service();
+    let services = visit.api.services();
     let groups = match &only {
-        Some(name) => vec![service.server_group(&visit.caller, name).await?],
-        None => service.server_groups(&visit.caller).await?,
+        Some(name) => vec![services.servers.server_group(&visit.caller, name).await?],
+        None => services.servers.server_groups(&visit.caller).await?,
     };
     // A server that Libra has given up is in no group any more, but its process may still run.
-    let mut stuck = service.locks(&visit.caller).await?;
+    let mut stuck = services.servers.locks(&visit.caller).await?;
     stuck.retain(TableLock::is_stuck);
     let content = html! {
         h1 { "Servers" }
         @if !stuck.is_empty() { (locks::section(&visit, "Locks of servers that do not answer", &stuck)) }
-        @for it in &groups { (group(it, only.is_some(), service.now_ms())) }
+        @for it in &groups { (group(it, only.is_some(), services.core.now_ms())) }
         p.muted { code { "libra admin server-groups" } " creates and changes server groups. A pool names its group." }
     };
     Ok(visit.page("Servers", "/servers", &content))

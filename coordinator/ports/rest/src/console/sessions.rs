@@ -29,8 +29,9 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     };
     let page = query.number("page", &(1..=1_000_000), 1) as usize;
     query.finish()?;
-    let service = visit.api.service();
-    let (sessions, total) = service
+    let services = visit.api.services();
+    let (sessions, total) = services
+        .sessions
         .sessions_by_last_use(&visit.caller, &filter, (page - 1) * PAGE_SIZE, PAGE_SIZE)
         .await?;
     let link = |page: usize| with_parameters(uri, &[("page", &page.to_string())]);
@@ -89,14 +90,18 @@ fn label(state: SessionState) -> &'static str {
 
 pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
-    let service = visit.api.service();
-    let snapshot = service.session_or_new_default(&visit.caller, &id).await?;
+    let services = visit.api.services();
+    let snapshot = services
+        .sessions
+        .session_or_new_default(&visit.caller, &id)
+        .await?;
     let session = view(&visit.caller, &snapshot);
     let filter = StatementFilter {
         session: Some(id),
         ..StatementFilter::default()
     };
-    let page = service
+    let page = services
+        .statements
         .statements(&visit.caller, &filter, None, PAGE_SIZE)
         .await?;
     let is_live = !matches!(
@@ -197,7 +202,7 @@ pub(super) fn spark_page(session: &Session) -> Option<Markup> {
 }
 
 pub(super) async fn close(SessionPath(id): SessionPath, visit: Visit) -> Result<Response, Problem> {
-    let service = visit.api.service();
-    service.close_session(&visit.caller, &id).await?;
+    let services = visit.api.services();
+    services.sessions.close_session(&visit.caller, &id).await?;
     Ok(redirect_to(&format!("/sessions/{id}")))
 }

@@ -12,7 +12,7 @@ use crate::problem::Problem;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
-    let settings = visit.api.service().settings(&visit.caller).await?;
+    let settings = visit.api.services().cluster.settings(&visit.caller).await?;
     let may_change = visit.is_admin();
     let content = html! {
         h1 { "Settings" }
@@ -62,7 +62,10 @@ pub(super) async fn change(
     let changes =
         changes.map(|(name, value)| (name, Some(value).filter(|value| !value.is_empty())));
     let changes: Vec<_> = changes.collect();
-    let service = visit.api.service();
-    service.change_settings(&visit.caller, &changes).await?;
+    let services = visit.api.services();
+    services
+        .cluster
+        .change_settings(&visit.caller, &changes)
+        .await?;
     Ok(redirect_to("/settings"))
 }

@@ -10,9 +10,9 @@ use crate::problem::Problem;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     visit.head.read_query(&[]).finish()?;
-    let service = visit.api.service();
-    let locks = service.locks(&visit.caller).await?;
-    let promises = service.promises(&visit.caller).await?;
+    let services = visit.api.services();
+    let locks = services.servers.locks(&visit.caller).await?;
+    let promises = services.servers.promises(&visit.caller).await?;
     let content = html! {
         h1 { "Spark" }
         p.muted { "Which promises hold on each server, with its committer, file systems and table formats." }

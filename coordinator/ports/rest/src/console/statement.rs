@@ -54,8 +54,11 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     let mut query = visit.head.read_query(&["rows"]);
     let rows = query.number("rows", &(1..=MAX_ROWS), DEFAULT_ROWS);
     query.finish()?;
-    let (service, caller) = (visit.api.service(), &visit.caller);
-    let statement = service.statement(caller, path.job, None).await?;
+    let (services, caller) = (visit.api.services(), &visit.caller);
+    let statement = services
+        .statements
+        .statement(caller, path.job, None)
+        .await?;
     let record = &*secrets::redact_statement(&statement.record);
     let row_options = RowOptions {
         rows,
@@ -65,11 +68,11 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     let may_change = caller.owns(&record.user);
     let is_own = caller.user().as_str() == record.user;
     let others = if record.state() == StatementState::Queued {
-        running_summary(&service.pools(caller).await?)
+        running_summary(&services.pools.pools(caller).await?)
     } else {
         None
     };
-    let profile = service.kept_profile(&statement.record).await?;
+    let profile = services.statements.kept_profile(&statement.record).await?;
     let sees_all = visit.role() != Role::User;
     let question = (!is_own).then(|| format!("Cancel a statement of {}?", record.user));
     let content = html! {
@@ -384,7 +387,12 @@ async fn about(visit: &Visit, statement: &StatementSnapshot) -> Markup {
     }
     if visit.is_admin()
         && let Ok(session) = record.session_id.parse::<SessionId>()
-        && let Ok(session) = visit.api.service().session(&visit.caller, &session).await
+        && let Ok(session) = visit
+            .api
+            .services()
+            .sessions
+            .session(&visit.caller, &session)
+            .await
         && let Some(link) = spark_page(&sessions::view(&visit.caller, &session))
     {
         known.push(("Spark's page", link));
@@ -395,7 +403,8 @@ async fn about(visit: &Visit, statement: &StatementSnapshot) -> Markup {
 pub(super) async fn cancel(path: StatementPath, visit: Visit) -> Result<Response, Problem> {
     visit
         .api
-        .service()
+        .services()
+        .statements
         .cancel(&visit.caller, path.job, None)
         .await?;
     Ok(redirect_to(&format!("/statements/{}", path.job)))
@@ -423,7 +432,11 @@ pub(super) async fn xlsx(
 ) -> Result<Response, Problem> {
     head.read_query(&[]).finish()?;
     let caller = head.caller(&api);
-    let opened = api.service().result(&caller, path.job, None).await?;
+    let opened = api
+        .services()
+        .results
+        .result(&caller, path.job, None)
+        .await?;
     let job = opened.job;
     let Some(reader) = opened.reader else {
         let message = format!("{job} has no columns");
@@ -436,7 +449,7 @@ pub(super) async fn xlsx(
         );
         return Err(ServiceError::new(ErrorCode::NotAcceptable, message).into());
     }
-    let folder = api.service().options().config.node.data_dir.clone();
+    let folder = api.services().core.options().config.node.data_dir.clone();
     // The file is written only after the download has been admitted as one of the caller's streams.
     let file = async move { reader.workbook(folder).await };
     let bytes = stream::once(file)
@@ -467,7 +480,11 @@ pub(super) async fn json(
 ) -> Result<Response, Problem> {
     head.read_query(&[]).finish()?;
     let caller = head.caller(&api);
-    let opened = api.service().result(&caller, path.job, None).await?;
+    let opened = api
+        .services()
+        .results
+        .result(&caller, path.job, None)
+        .await?;
     let job = opened.job;
     let body = match &opened.reader {
         None => Body::from(r#"{"schema":[],"rows":[]}"#),

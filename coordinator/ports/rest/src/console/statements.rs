@@ -62,7 +62,7 @@ impl Search {
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let uri = visit.head.uri();
     let search = Search::read(uri)?;
-    let pools = visit.api.service().pools(&visit.caller).await?;
+    let pools = visit.api.services().pools.pools(&visit.caller).await?;
     // Users who see only their own statements also get a summary of the running statements of all users.
     let is_of_running = search.filter.states.contains(&StatementState::Running);
     let others = if is_of_running && visit.role() == Role::User {
@@ -74,15 +74,19 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let found = match search.view {
         ListView::Newest => newest(&visit, &search).await?,
         ListView::Longest => {
-            let service = visit.api.service();
-            let longest = service.longest_statements(&visit.caller, &search.filter, PAGE_SIZE);
+            let services = visit.api.services();
+            let longest =
+                services
+                    .statements
+                    .longest_statements(&visit.caller, &search.filter, PAGE_SIZE);
             statements(&longest.await?)
         }
         ListView::Users => {
-            let service = visit.api.service();
+            let services = visit.api.services();
             run_times(
                 uri,
-                &service
+                &services
+                    .statements
                     .run_times(&visit.caller, &search.filter, MAX_USERS)
                     .await?,
             )
@@ -123,11 +127,17 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
 }
 
 async fn newest(visit: &Visit, search: &Search) -> Result<Markup, ServiceError> {
-    let service = visit.api.service();
-    let listing = service.statements(&visit.caller, &search.filter, search.after, PAGE_SIZE);
+    let services = visit.api.services();
+    let listing =
+        services
+            .statements
+            .statements(&visit.caller, &search.filter, search.after, PAGE_SIZE);
     let page = listing.await?;
     let is_first = search.after.is_none();
-    let batches = service.batches_with_table(&visit.caller, &search.filter, is_first, PAGE_SIZE);
+    let batches =
+        services
+            .batches
+            .batches_with_table(&visit.caller, &search.filter, is_first, PAGE_SIZE);
     let batches = batches.await?.batches;
     Ok(html! {
         (statements(&page.statements))

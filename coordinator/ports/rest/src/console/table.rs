@@ -25,18 +25,19 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         name if name.is_empty() || name.contains(['.', ' ']) => name.to_owned(),
         table => format!("default.{table}"),
     };
-    let (service, caller) = (visit.api.service(), &visit.caller);
-    let rights = service.rights_on_object(caller, &name).await?;
+    let (services, caller) = (visit.api.services(), &visit.caller);
+    let rights = services.rights.rights_on_object(caller, &name).await?;
     let name = rights.object.object();
     let users = match rights.object.kind() {
-        ObjectKind::Table => Some(service.table_users(caller, &name).await?),
+        ObjectKind::Table => Some(services.statements.table_users(caller, &name).await?),
         _ => None,
     };
     let filter = StatementFilter {
         table: users.is_some().then(|| name.clone()),
         ..StatementFilter::default()
     };
-    let batches = service
+    let batches = services
+        .batches
         .batches_with_table(caller, &filter, true, BATCH_ROWS)
         .await?
         .batches;

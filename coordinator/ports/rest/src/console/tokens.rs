@@ -36,7 +36,7 @@ async fn page(visit: &Visit, made: Option<Markup>) -> Result<Response, Problem> 
     let mut query = of_form(visit.head.uri(), &["search", "page"]);
     let listing = Listing::of(&mut query);
     query.finish()?;
-    let mut tokens = visit.api.service().tokens(&visit.caller).await?;
+    let mut tokens = visit.api.services().users.tokens(&visit.caller).await?;
     tokens.retain(|it| listing.matches([&it.user, &it.name, &it.id, &it.role, &it.state]));
     tokens.sort_by_key(|it| it.state != "valid");
     let content = html! {
@@ -141,8 +141,8 @@ pub(super) async fn make(visit: Visit, Form(new): Form<NewTokenForm>) -> Result<
         lifetime: (new.days != 0)
             .then(|| Duration::from_secs(new.days.saturating_mul(DAY_SECONDS))),
     };
-    let service = visit.api.service();
-    let (secret, token) = service.create_token(&visit.caller, new).await?;
+    let services = visit.api.services();
+    let (secret, token) = services.users.create_token(&visit.caller, new).await?;
     let mut response = page(&visit, Some(made(&token, &secret))).await?;
     // Browsers must not store this page, because it contains the secret.
     let never = HeaderValue::from_static("no-store");
@@ -174,7 +174,8 @@ pub(super) async fn revoke(
 ) -> Result<Response, Problem> {
     let warnings = visit
         .api
-        .service()
+        .services()
+        .users
         .revoke_token(&visit.caller, &id)
         .await?
         .warnings;

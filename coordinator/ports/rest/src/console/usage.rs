@@ -31,11 +31,11 @@ const NAMED_IN_CHART: usize = 7;
 const MAX_ROWS: usize = 100;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
-    let (uri, service) = (visit.head.uri(), visit.api.service());
+    let (uri, services) = (visit.head.uri(), visit.api.services());
     let mut query = of_form(uri, &PARAMETERS);
     let (by, mut period_ms) = selection(&mut query);
     query.finish()?;
-    let now_ms = service.now_ms();
+    let now_ms = services.core.now_ms();
     if period_ms == (0..u64::MAX) {
         period_ms.start = now_ms.saturating_sub((DEFAULT_DAYS - 1) * DAY_MS);
     }
@@ -43,10 +43,11 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let word = BY.iter().find(|(_, it)| *it == by);
     let word = word.map_or("", |(word, _)| *word);
     let edges_ms = midnights(&period_ms, now_ms);
-    let usage = service
+    let usage = services
+        .statements
         .daily_usage(&visit.caller, by, period_ms, NAMED_IN_CHART)
         .await?;
-    let summary = service.reuse_summary(&visit.caller).await?;
+    let summary = services.statements.reuse_summary(&visit.caller).await?;
     let content = html! {
         h1 { "Usage" }
         form.search method="get" action="/usage" {

@@ -24,7 +24,7 @@ async fn page(visit: &Visit, name: &str, sentences: &[String]) -> Result<Respons
     let mut query = of_form(visit.head.uri(), &["page"]);
     let listing = Listing::of(&mut query);
     query.finish()?;
-    let details = visit.api.service().user(&visit.caller, name).await?;
+    let details = visit.api.services().users.user(&visit.caller, name).await?;
     let user = details.user.unwrap_or_default();
     let rights = rights::of_user(visit, name).await?;
     let content = html! {
@@ -129,25 +129,34 @@ pub(super) async fn change(
     visit: Visit,
     Form(form): Form<UserForm>,
 ) -> Result<Response, Problem> {
-    let (service, caller, name) = (visit.api.service(), &visit.caller, name.as_str());
+    let (services, caller, name) = (visit.api.services(), &visit.caller, name.as_str());
     let users = [name.to_owned()];
     let has_changed = match form {
         UserForm::Join { group } => {
-            service
+            services
+                .users
                 .add_members(caller, group.trim(), &users)
                 .await?
                 .changed
         }
         UserForm::Leave { group } => {
-            service
+            services
+                .users
                 .remove_members(caller, &group, &users)
                 .await?
                 .changed
         }
-        UserForm::Disable => service.disable_user(caller, name, false).await?.changed,
-        UserForm::Enable => service.enable_user(caller, name).await?.changed,
+        UserForm::Disable => {
+            services
+                .users
+                .disable_user(caller, name, false)
+                .await?
+                .changed
+        }
+        UserForm::Enable => services.users.enable_user(caller, name).await?.changed,
         UserForm::HandOver { to } => {
-            let handed = service
+            let handed = services
+                .rights
                 .hand_over(&visit.head.patient_caller(&visit.api), name, to.trim())
                 .await?;
             return page(&visit, name, &describe(handed, name, to.trim())).await;
@@ -157,7 +166,7 @@ pub(super) async fn change(
         return page(&visit, name, &["Nothing was changed.".to_owned()]).await;
     }
     // A user who had nothing but a group is gone with it.
-    Ok(match service.user(caller, name).await {
+    Ok(match services.users.user(caller, name).await {
         Ok(_) => redirect_to(&format!("/users/{name}")),
         Err(_) => redirect_to("/users"),
     })

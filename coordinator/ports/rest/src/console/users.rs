@@ -17,7 +17,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["search", "page"]);
     let listing = Listing::of(&mut query);
     query.finish()?;
-    let mut users = visit.api.service().users(&visit.caller).await?;
+    let mut users = visit.api.services().users.users(&visit.caller).await?;
     users.retain(|it| {
         listing.matches([&it.name, &it.role, user_state(it)])
             || listing.matches(it.groups.iter().chain(&it.external_groups))

@@ -79,9 +79,13 @@ const INITIAL_CAPACITY: usize = 16 << 10;
 /// Reads a body up to the limit `body-bytes`. Each JSON escape counts as one byte, so that the limit does not depend on
 /// how a client encodes line breaks, quotes and other characters.
 async fn read(request: Request, api: &Api) -> Result<Bytes, Problem> {
-    let limit = api.service().config().limits.body_bytes;
+    let limit = api.services().core.config().limits.body_bytes;
     let caller = request.extensions().get().and_then(Caller::identity);
-    let memory = api.service().holder(caller).hold(Limit::RequestBytes, 0)?;
+    let memory = api
+        .services()
+        .core
+        .holder(caller)
+        .hold(Limit::RequestBytes, 0)?;
     let announced = request.headers().get(header::CONTENT_LENGTH);
     let announced = announced.and_then(|v| v.to_str().ok()?.parse::<usize>().ok());
     let too_large = || {

@@ -55,7 +55,7 @@ pub(crate) async fn concurrency<F: Future<Output = Response>>(
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let caller = request.extensions().get().and_then(Caller::identity);
-    match api.service().holder(caller).hold(Limit::Requests, 1) {
+    match api.services().core.holder(caller).hold(Limit::Requests, 1) {
         Ok(_held) => next(request).await,
         Err(error) => Problem::from(error).into_response(),
     }

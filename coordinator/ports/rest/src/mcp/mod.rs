@@ -186,7 +186,7 @@ async fn authenticate(
     arrival: Instant,
     caller_of: fn(&Access) -> Result<Caller, ServiceError>,
 ) -> Result<(Access, Result<Caller, ServiceError>), Problem> {
-    if api.service().options().config.mcp == McpMode::Off {
+    if api.services().core.options().config.mcp == McpMode::Off {
         return Err(Problem::new(
             ErrorCode::NotFound,
             "the endpoint for agents is off (libra.mcp)",
@@ -217,7 +217,7 @@ fn new_call(
 ) -> Result<Call, ServiceError> {
     Ok(Call {
         _held: access.holder().hold(Limit::Requests, 1)?,
-        service: api.service().clone(),
+        services: api.services().clone(),
         access: access.clone(),
         caller: caller.with_leader_deadline(arrival + WAIT),
         arrival,

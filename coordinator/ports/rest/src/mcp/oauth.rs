@@ -31,7 +31,7 @@ pub(super) async fn document(State(api): State<Api>, parts: Parts) -> Result<Jso
 /// The URL of the endpoint, if tokens may name it as their audience. The client chooses the host, so it counts only if the
 /// configuration has it. Otherwise a token for any other MCP server would be valid here.
 pub(super) fn audience(api: &Api, parts: &Parts) -> Option<String> {
-    let (called, options) = (authority(parts)?, api.service().options());
+    let (called, options) = (authority(parts)?, api.services().core.options());
     let own = options
         .process
         .identity
@@ -77,7 +77,7 @@ pub(super) fn challenge(api: &Api, parts: &Parts, mut error: ServiceError) -> Pr
 }
 
 fn issuer(api: &Api) -> Option<&str> {
-    let config = &api.service().options().config;
+    let config = &api.services().core.options().config;
     let takes_jwt = config
         .security
         .authentication

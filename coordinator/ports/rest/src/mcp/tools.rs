@@ -8,7 +8,7 @@ use libra_proto::sql::is_query;
 use libra_proto::types::JobId;
 use libra_service::clock::now_ms;
 use libra_service::{
-    Agent, Caller, Held, LIST_TABLES, Service, ServiceError, StatementSnapshot, unreadable,
+    Agent, Caller, Held, LIST_TABLES, ServiceError, StatementSnapshot, unreadable,
 };
 use libra_storage::render::RenderOptions;
 use serde_json::Value;
@@ -18,6 +18,7 @@ use super::answer::Answer;
 use super::arguments::{Arguments, all_tools, job_id};
 use super::bookmark::{Bookmark, DEFAULT_ROWS, MAX_ROWS};
 use super::table::{LongText, Source, Table};
+use crate::Services;
 
 /// How long a call waits for its statement, from its arrival.
 pub(super) const WAIT: Duration = Duration::from_secs(4);
@@ -39,7 +40,7 @@ pub(super) enum Started {
 
 /// An authenticated request.
 pub(super) struct Call {
-    pub(super) service: Service,
+    pub(super) services: Services,
     pub(super) access: Access,
     pub(super) caller: Caller,
     pub(super) arrival: Instant,
@@ -52,7 +53,12 @@ impl Call {
     pub(super) fn tools(&self) -> Vec<Value> {
         let mut tools = all_tools();
         tools.retain(|it| {
-            it["name"] != "execute" || self.service.may_agent_write(&self.caller).is_ok()
+            it["name"] != "execute"
+                || self
+                    .services
+                    .statements
+                    .may_agent_write(&self.caller)
+                    .is_ok()
         });
         tools
     }
@@ -84,7 +90,8 @@ impl Call {
             "result" => (job_id("jobId", arguments.job_id)?, false),
             _ => {
                 let submitted = self
-                    .service
+                    .services
+                    .statements
                     .submit_for_agent(&self.caller, agent, arguments.into_work(tool)?)
                     .await?;
                 (submitted.statement.job(), submitted.replayed)
@@ -137,14 +144,18 @@ impl Call {
     ) -> Answer {
         let answering = Box::pin(async {
             let statement = self
-                .service
+                .services
+                .statements
                 .statement_of_agent(&self.caller, bookmark.job)
                 .await?;
             let until = until(&statement);
             let statement = self.until_ended(statement, until).await?;
             let page = self.read_page(&statement, bookmark).await?;
             Ok(Answer {
-                receipt: self.service.answer_receipt(&self.caller, &statement),
+                receipt: self
+                    .services
+                    .statements
+                    .answer_receipt(&self.caller, &statement),
                 ..Answer::of_statement(&statement, bookmark, page)
             })
         });
@@ -161,9 +172,10 @@ impl Call {
         if known.has_ended() {
             return Ok(known);
         }
-        let waiting = self
-            .service
-            .await_statement(&self.caller, known.job(), None, until);
+        let waiting =
+            self.services
+                .statements
+                .await_statement(&self.caller, known.job(), None, until);
         timeout_at(until + LAST_READ, waiting)
             .await
             .unwrap_or(Ok(known))
@@ -182,7 +194,8 @@ impl Call {
             return Ok(None);
         };
         let Some(reader) = self
-            .service
+            .services
+            .results
             .open_result(&self.caller, statement)
             .await?
             .reader
@@ -215,11 +228,22 @@ impl Call {
     }
 
     async fn cancel(&self, job: JobId) -> Result<Answer, ServiceError> {
-        let before = self.service.statement_of_agent(&self.caller, job).await?;
-        let cancelled = self.service.cancel(&self.caller, job, None).await?;
+        let before = self
+            .services
+            .statements
+            .statement_of_agent(&self.caller, job)
+            .await?;
+        let cancelled = self
+            .services
+            .statements
+            .cancel(&self.caller, job, None)
+            .await?;
         let after = self.until_ended(cancelled, self.arrival + WAIT).await?;
         Ok(Answer {
-            receipt: self.service.answer_receipt(&self.caller, &after),
+            receipt: self
+                .services
+                .statements
+                .answer_receipt(&self.caller, &after),
             ..Answer::of_cancel(before.has_ended(), &after)
         })
     }

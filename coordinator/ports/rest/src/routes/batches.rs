@@ -74,7 +74,11 @@ pub(crate) async fn submit(
         body_hash: hash.unwrap_or_default(),
     };
     let caller = head.caller_from(&api, Instant::now());
-    let submitted = api.service().submit_batch(&caller, submission).await?;
+    let submitted = api
+        .services()
+        .batches
+        .submit_batch(&caller, submission)
+        .await?;
     let location = format!("{PATH}/{}", submitted.batch.batch_id);
     let mut response = (StatusCode::CREATED, Json(submitted.batch)).into_response();
     let headers = response.headers_mut();
@@ -126,7 +130,8 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     let caller = head.caller(&api).with_stale_reads(stale);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let page = api
-        .service()
+        .services()
+        .batches
         .batches(&caller, &filter, after, limit)
         .await?;
     Ok(mark_if_stale(&api, stale, Json(page).into_response()))
@@ -157,7 +162,7 @@ pub(crate) async fn get(
     query.finish()?;
     let caller = head.caller(&api).with_stale_reads(stale);
     let until = Instant::now() + head.limit_wait(wait);
-    let batch = api.service().batch(&caller, id, until).await?;
+    let batch = api.services().batches.batch(&caller, id, until).await?;
     Ok(mark_if_stale(&api, stale, Json(batch).into_response()))
 }
 
@@ -194,7 +199,11 @@ pub(crate) async fn log(
     query.finish()?;
     let caller = head.caller(&api).with_stale_reads(stale);
     let open = api.open_stream(&caller)?;
-    let log = api.service().batch_log(&caller, id, from, follows).await?;
+    let log = api
+        .services()
+        .batches
+        .batch_log(&caller, id, from, follows)
+        .await?;
     let log = log.inspect_err(move |error| {
         let _held = &open;
         tracing::warn!(batch_id = %id, ?error, "the reading of a log was interrupted");
@@ -261,7 +270,11 @@ pub(crate) async fn cancel(
     _: NoBody,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let batch = api.service().cancel_batch(&head.caller(&api), id).await?;
+    let batch = api
+        .services()
+        .batches
+        .cancel_batch(&head.caller(&api), id)
+        .await?;
     Ok(Json(batch).into_response())
 }
 
@@ -290,16 +303,25 @@ pub(crate) async fn put_file(
     let _open = api.open_stream(&caller)?;
     let length = request.headers().get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-    let mut file = api.service().new_file(&caller, name, length).await?;
+    let mut file = api
+        .services()
+        .batches
+        .new_file(&caller, name, length)
+        .await?;
     let mut body = request.into_body().into_data_stream();
     loop {
         let part = timeout(NEXT_PART_TIMEOUT, body.try_next()).await;
         match part {
-            Ok(Ok(Some(part))) => api.service().write_file(&caller, &mut file, part).await?,
+            Ok(Ok(Some(part))) => {
+                api.services()
+                    .batches
+                    .write_file(&caller, &mut file, part)
+                    .await?
+            }
             Ok(Ok(None)) => break,
             Ok(Err(_)) | Err(_) => return Err(Problem::cut_off_body()),
         }
     }
-    let stored = api.service().put_file(&caller, file).await?;
+    let stored = api.services().batches.put_file(&caller, file).await?;
     Ok(Json(stored).into_response())
 }

@@ -25,7 +25,7 @@ pub(crate) async fn get(State(api): State<Api>, head: Head) -> Result<Response, 
     let mut query = head.read_query(&[]);
     query.flag("stale");
     query.finish()?;
-    let view = Json(cluster(api.service().cluster()));
+    let view = Json(cluster(api.services().cluster.cluster()));
     Ok(mark_stale(&api, view.into_response()))
 }
 

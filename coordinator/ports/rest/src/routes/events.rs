@@ -74,14 +74,17 @@ pub(crate) async fn get(
     query.finish()?;
     let seen = last_event_id(head.headers())?;
     let caller = head.caller(&api).with_stale_reads(stale);
-    let (service, session) = (api.service(), path.session.as_ref());
-    let snapshot = service.statement(&caller, path.job, session).await?;
+    let (services, session) = (api.services(), path.session.as_ref());
+    let snapshot = services
+        .statements
+        .statement(&caller, path.job, session)
+        .await?;
     if seen.is_some_and(|position| position.rank == Position::END) {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let open = api.open_stream(&caller)?;
     let events = EventStream {
-        waiter: service.waiter(path.job),
+        waiter: services.statements.waiter(path.job),
         job: path.job,
         seen: seen.unwrap_or_else(|| Position::before(&snapshot)),
         reconnecting: false,
@@ -266,13 +269,17 @@ impl EventStream {
     /// Queues the events that the client has not received yet. `None` if the statement no longer exists.
     async fn queue_events(&mut self) -> Option<()> {
         let _held = &self.open;
-        let service = self.api.service();
-        let glance = service.local_statement(self.job, None).ok()?;
+        let services = self.api.services();
+        let glance = services.statements.local_statement(self.job, None).ok()?;
         if self.events_until(&glance).is_empty() {
             return Some(());
         }
-        let caller = service.caller(Instant::now()).with_stale_reads(true);
-        let snapshot = service.statement(&caller, self.job, None).await.ok()?;
+        let caller = services.core.caller(Instant::now()).with_stale_reads(true);
+        let snapshot = services
+            .statements
+            .statement(&caller, self.job, None)
+            .await
+            .ok()?;
         let events = self.events_until(&snapshot);
         let view = present::statement(&self.reader, &snapshot).ok()?;
         for (name, position) in events {
@@ -294,12 +301,12 @@ impl EventStream {
 
     /// Waits for a change of the statement. `None` if the stream must end. The client then reconnects.
     async fn wait(&mut self) -> Option<()> {
-        let service = self.api.service().clone();
+        let services = self.api.services().clone();
         tokio::select! {
-            changed = timeout_at(self.until, service.next_change(&mut self.waiter)) => {
+            changed = timeout_at(self.until, services.statements.next_change(&mut self.waiter)) => {
                 changed.ok()?.ok()
             }
-            () = service.drained() => None,
+            () = services.core.drained() => None,
         }
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let groups = api.service().groups(&caller).await?;
+    let groups = api.services().users.groups(&caller).await?;
     let answer = ListGroupsResponse { groups };
     Ok(mark_if_stale(&api, stale, respond(answer)))
 }
@@ -50,7 +50,7 @@ pub(crate) async fn get(
     head: Head,
 ) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let answer = api.service().group(&caller, &group).await?;
+    let answer = api.services().users.group(&caller, &group).await?;
     Ok(mark_if_stale(&api, stale, respond(answer)))
 }
 
@@ -71,7 +71,8 @@ pub(crate) async fn add(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
-        .service()
+        .services()
+        .users
         .add_members(&head.caller(&api), &group, &[user])
         .await?;
     Ok(respond(outcome))
@@ -95,7 +96,8 @@ pub(crate) async fn remove(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
-        .service()
+        .services()
+        .users
         .remove_members(&head.caller(&api), &group, &[user])
         .await?;
     Ok(respond(outcome))

@@ -171,7 +171,7 @@ impl Head {
 
     /// As [`Self::caller`], but the wait for the leader starts at `arrival`.
     pub(crate) fn caller_from(&self, api: &Api, arrival: Instant) -> Caller {
-        let leader_wait = api.service().options().leader_wait;
+        let leader_wait = api.services().core.options().leader_wait;
         self.caller
             .clone()
             .with_leader_deadline(arrival + leader_wait)
@@ -189,7 +189,7 @@ pub(crate) fn unbuffered(mut response: Response) -> Response {
 
 /// Adds headers that mark a response as possibly out of date, because only this node's data was read.
 pub(crate) fn mark_stale(api: &Api, mut response: Response) -> Response {
-    let index = api.service().applied_index();
+    let index = api.services().core.applied_index();
     let headers = response.headers_mut();
     headers.insert(LIBRA_STALE, HeaderValue::from_static("true"));
     headers.insert(LIBRA_APPLIED_INDEX, HeaderValue::from(index));

@@ -26,7 +26,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     responses((status = 200, description = "The pools", body = PoolList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let pools = api.service().pools(&caller).await?;
+    let pools = api.services().pools.pools(&caller).await?;
     let pools = pools.iter().map(view).collect();
     let answer = Json(PoolList { pools }).into_response();
     Ok(mark_if_stale(&api, stale, answer))
@@ -50,7 +50,11 @@ pub(crate) async fn put(
     head.query(&[]).finish()?;
     let change = body.value.0;
     let caller = head.caller(&api);
-    let (pool, made) = api.service().put_pool(&caller, &name, &change).await?;
+    let (pool, made) = api
+        .services()
+        .pools
+        .put_pool(&caller, &name, &change)
+        .await?;
     let view = Json(view(&pool));
     if made {
         let encoded = percent_encoding::utf8_percent_encode(
@@ -81,7 +85,11 @@ pub(crate) async fn patch(
     head.query(&[]).finish()?;
     let change = body.value.0;
     let caller = head.caller(&api);
-    let pool = api.service().change_pool(&caller, &name, &change).await?;
+    let pool = api
+        .services()
+        .pools
+        .change_pool(&caller, &name, &change)
+        .await?;
     Ok(Json(view(&pool)).into_response())
 }
 
@@ -101,7 +109,7 @@ pub(crate) async fn delete(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let caller = head.caller(&api);
-    api.service().delete_pool(&caller, &name).await?;
+    api.services().pools.delete_pool(&caller, &name).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

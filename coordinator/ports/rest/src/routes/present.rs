@@ -3,12 +3,12 @@
 use libra_api::{Column, Rows, Statement, StatementResult, Usage, WaitingFor};
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
-use libra_service::{Caller, ResultSummary, Service, ServiceError, StatementSnapshot, unreadable};
+use libra_service::{Caller, ResultSummary, ServiceError, StatementSnapshot, unreadable};
 use libra_storage::RenderOptions;
 
-use crate::Api;
 use crate::extract::Query;
 use crate::problem::Problem;
+use crate::{Api, Services};
 
 /// The number and the format of the rows that are returned with a statement.
 #[derive(Debug, Clone, Copy)]
@@ -90,7 +90,7 @@ pub(crate) async fn statement_with_rows(
     // Clients find values by the names of their columns, so these are not hidden here.
     let mut view = with_summary(caller, snapshot, snapshot.result_summary()?);
     if let Some(result) = &mut view.result {
-        let (rows, next) = first_rows(api.service(), caller, snapshot, row_options).await?;
+        let (rows, next) = first_rows(api.services(), caller, snapshot, row_options).await?;
         result.rows = Some(rows);
         result.next = next;
     }
@@ -98,7 +98,7 @@ pub(crate) async fn statement_with_rows(
 }
 
 async fn first_rows(
-    service: &Service,
+    services: &Services,
     caller: &Caller,
     snapshot: &StatementSnapshot,
     row_options: RowOptions,
@@ -113,7 +113,7 @@ async fn first_rows(
         return Ok((no_rows()?, (stored > 0).then_some(0)));
     }
     let rows = async {
-        let opened = service.open_result(caller, snapshot).await?;
+        let opened = services.results.open_result(caller, snapshot).await?;
         let Some(reader) = opened.reader else {
             return Ok((no_rows()?, None));
         };

@@ -37,6 +37,10 @@ pub(crate) async fn get(
 ) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
     let session = path.session.as_ref();
-    let profile = api.service().profile(&caller, path.job, session).await?;
+    let profile = api
+        .services()
+        .statements
+        .profile(&caller, path.job, session)
+        .await?;
     Ok(mark_if_stale(&api, stale, Json(profile).into_response()))
 }

@@ -102,7 +102,10 @@ async fn open(
 ) -> Result<OpenResult, ServiceError> {
     let caller = head.caller(api).with_stale_reads(stale);
     let session = path.session.as_ref();
-    api.service().result(&caller, path.job, session).await
+    api.services()
+        .results
+        .result(&caller, path.job, session)
+        .await
 }
 
 async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, Problem> {
@@ -214,7 +217,8 @@ async fn follow(
 ) -> Result<Response, Problem> {
     let (caller, session) = (head.caller(api), path.session.as_ref());
     let rows = api
-        .service()
+        .services()
+        .results
         .follow(&caller, path.job, session, format)
         .await?;
     let body = download(api, &caller, path.job, rows, FIRST_ROWS_TIMEOUT).await?;

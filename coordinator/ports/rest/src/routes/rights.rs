@@ -53,7 +53,7 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
         user: user.as_deref(),
         object: object.as_deref().map(|it| (it, Naming::Full)),
     };
-    let grants = api.service().grants(&caller, filter).await?;
+    let grants = api.services().rights.grants(&caller, filter).await?;
     let grants = grants.into_iter();
     let grants = grants
         .map(|it| Grant::new(&it.record, it.warning))
@@ -89,7 +89,13 @@ pub(crate) async fn reasons(State(api): State<Api>, head: Head) -> Result<Respon
         object: object.as_deref(),
         skips_search: false,
     };
-    Ok(Json(api.service().rights_of_user(&caller, question).await?).into_response())
+    Ok(Json(
+        api.services()
+            .rights
+            .rights_of_user(&caller, question)
+            .await?,
+    )
+    .into_response())
 }
 
 /// Grants a right. Statements that are submitted after the answer have it.
@@ -167,6 +173,6 @@ async fn change(
 ) -> Result<GrantOutcome, Problem> {
     let grants = parse_grants(&request.right, &request.object, &request.to, Naming::Full)?;
     let caller = head.caller(api);
-    let changing = api.service().change_rights(&caller, grants, change);
+    let changing = api.services().rights.change_rights(&caller, grants, change);
     Ok(changing.await?)
 }

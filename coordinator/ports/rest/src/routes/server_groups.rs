@@ -28,7 +28,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     responses((status = 200, description = "The server groups", body = ListServerGroupsResponse)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let server_groups = api.service().server_groups(&caller).await?;
+    let server_groups = api.services().servers.server_groups(&caller).await?;
     let answer = respond(ListServerGroupsResponse { server_groups });
     Ok(mark_if_stale(&api, stale, answer))
 }
@@ -49,7 +49,7 @@ pub(crate) async fn get(
     head: Head,
 ) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let group = api.service().server_group(&caller, &name).await?;
+    let group = api.services().servers.server_group(&caller, &name).await?;
     Ok(mark_if_stale(&api, stale, respond(group)))
 }
 
@@ -73,7 +73,8 @@ pub(crate) async fn put(
     head.query(&[]).finish()?;
     let (caller, given) = (head.caller(&api), body.value.0);
     let outcome = api
-        .service()
+        .services()
+        .servers
         .put_server_group(&caller, &name, &given, OtherSettings::Reset)
         .await?;
     let group = respond(outcome.server_group);
@@ -107,7 +108,11 @@ pub(crate) async fn replace(
     let force = query.flag("force");
     query.finish()?;
     let caller = head.caller(&api);
-    let outcome = api.service().replace_servers(&caller, &name, force).await?;
+    let outcome = api
+        .services()
+        .servers
+        .replace_servers(&caller, &name, force)
+        .await?;
     Ok(respond(outcome))
 }
 
@@ -130,6 +135,9 @@ pub(crate) async fn delete(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let caller = head.caller(&api);
-    api.service().remove_server_group(&caller, &name).await?;
+    api.services()
+        .servers
+        .remove_server_group(&caller, &name)
+        .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

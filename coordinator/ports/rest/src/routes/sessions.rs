@@ -55,7 +55,7 @@ pub(crate) async fn create(
     head.query(&[]).finish()?;
     let key = headers::idempotency_key(head.headers())?;
     let user = user(body.value.user)?;
-    let caller = api.service().act_for(head.caller(&api), user).await?;
+    let caller = api.services().auth.act_for(head.caller(&api), user).await?;
     let new = NewSession {
         id: optional::<SessionId>("sessionId", body.value.session_id)?,
         conf: body.value.conf.unwrap_or_default(),
@@ -66,7 +66,7 @@ pub(crate) async fn create(
             .unwrap_or_default(),
         idempotency_key: key.map(|key| format!("{PATH}\n{key}")).unwrap_or_default(),
     };
-    let made = api.service().create_session(&caller, new).await?;
+    let made = api.services().sessions.create_session(&caller, new).await?;
     let view = view(&caller, &made);
     let location = format!("{PATH}/{}", view.session_id);
     let view = Json(view);
@@ -93,7 +93,10 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
         head.caller(&api).with_stale_reads(stale),
         SessionFilter::default(),
     );
-    let listing = api.service().sessions(&caller, &all, after.as_ref(), limit);
+    let listing = api
+        .services()
+        .sessions
+        .sessions(&caller, &all, after.as_ref(), limit);
     let page = listing.await?;
     let view = SessionList {
         sessions: page.sessions.iter().map(|it| view(&caller, it)).collect(),
@@ -121,7 +124,11 @@ pub(crate) async fn get(
     head: Head,
 ) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let session = api.service().session_or_new_default(&caller, &id).await?;
+    let session = api
+        .services()
+        .sessions
+        .session_or_new_default(&caller, &id)
+        .await?;
     let view = Json(view(&caller, &session));
     Ok(mark_if_stale(&api, stale, view.into_response()))
 }
@@ -142,7 +149,7 @@ pub(crate) async fn close(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let caller = head.caller(&api);
-    api.service().close_session(&caller, &id).await?;
+    api.services().sessions.close_session(&caller, &id).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -23,7 +23,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     responses((status = 200, description = "The settings", body = SettingList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let answer = view(&api.service().settings(&caller).await?).into_response();
+    let answer = view(&api.services().cluster.settings(&caller).await?).into_response();
     Ok(mark_if_stale(&api, stale, answer))
 }
 
@@ -42,7 +42,11 @@ pub(crate) async fn change(
     head.query(&[]).finish()?;
     let ChangeSettingsRequest(changes) = &body.value;
     let caller = head.caller(&api);
-    let (settings, _) = api.service().change_settings(&caller, changes).await?;
+    let (settings, _) = api
+        .services()
+        .cluster
+        .change_settings(&caller, changes)
+        .await?;
     Ok(view(&settings).into_response())
 }
 

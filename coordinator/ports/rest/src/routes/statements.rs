@@ -11,8 +11,7 @@ use http::{HeaderName, HeaderValue, StatusCode, header};
 use libra_api::{Statement, StatementList, SubmitRequest, Timestamp};
 use libra_proto::types::{JobId, SessionId, UserName};
 use libra_service::{
-    Caller, Client, Service, ServiceError, StatementFilter, StatementPage, Submission, Submitted,
-    body_hash,
+    Caller, Client, ServiceError, StatementFilter, StatementPage, Submission, Submitted, body_hash,
 };
 use libra_storage::history::CONDITIONS;
 use tokio::time::Instant;
@@ -21,10 +20,10 @@ use utoipa_axum::routes;
 
 use super::present::{self, RowOptions};
 use super::{AnyHead, Head, mark_if_stale};
-use crate::Api;
 use crate::extract::accept::{JSON, JSON_LINES, negotiate};
 use crate::extract::{JsonBody, NoBody, SessionPath, StatementPath, headers};
 use crate::problem::Problem;
+use crate::{Api, Services};
 
 /// Maximum number of statements in one page.
 const MAX_PAGE_SIZE: u64 = 1_000;
@@ -93,9 +92,12 @@ pub(crate) async fn submit(
     // The wait for the leader is limited from now on, not from the request's arrival, because the upload of a long
     // text may have taken seconds.
     let caller = head.caller_from(&api, Instant::now());
-    let caller = api.service().act_for(caller, user).await?;
+    let caller = api.services().auth.act_for(caller, user).await?;
     let wait = head.limit_wait(wait);
-    let submitting = api.service().submit_and_wait(&caller, submission, wait);
+    let submitting = api
+        .services()
+        .statements
+        .submit_and_wait(&caller, submission, wait);
     let submitted = submitting.await?;
     let snapshot = &submitted.statement;
     let view = present::statement_with_rows(&api, &caller, snapshot, row_options).await?;
@@ -227,17 +229,22 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
     let caller = head.caller(api).with_stale_reads(stale);
     let default_limit = if form == JSON { 100 } else { MAX_PAGE_SIZE };
     let count = usize::try_from(limit.unwrap_or(default_limit)).unwrap_or(usize::MAX);
-    let listing = api.service().statements(&caller, &filter, after, count);
+    let listing = api
+        .services()
+        .statements
+        .statements(&caller, &filter, after, count);
     let page = listing.await?;
     if form == JSON_LINES {
         let all_pages = limit.is_none();
-        let lines = lines(api.service().clone(), caller, filter, page, all_pages);
+        let lines = lines(api.services().clone(), caller, filter, page, all_pages);
         let content_type = [(header::CONTENT_TYPE, JSON_LINES)];
         let response = (content_type, Body::from_stream(lines)).into_response();
         return Ok(mark_if_stale(api, stale, response));
     }
-    let service = api.service();
-    let batches = service.batches_with_table(&caller, &filter, after.is_none(), count);
+    let services = api.services();
+    let batches = services
+        .batches
+        .batches_with_table(&caller, &filter, after.is_none(), count);
     let batches = batches.await?.batches;
     let statements = page.statements.iter();
     let statements = statements.map(|it| present::statement(&caller, it));
@@ -251,14 +258,14 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
 
 /// Sends a list of statements as JSON lines. Sends the page `first`, and all later pages if `all_pages` is true.
 fn lines(
-    service: Service,
+    services: Services,
     caller: Caller,
     filter: StatementFilter,
     first: StatementPage,
     all_pages: bool,
 ) -> impl Stream<Item = Result<Vec<u8>, ServiceError>> {
     stream::try_unfold(Some(first), move |page| {
-        let (service, filter) = (service.clone(), filter.clone());
+        let (services, filter) = (services.clone(), filter.clone());
         // A new deadline for each page, because the whole list may take longer than a normal request.
         let deadline = Instant::now() + PAGE_TIMEOUT;
         let caller = caller.clone().with_leader_deadline(deadline);
@@ -275,7 +282,10 @@ fn lines(
             let next = match page.next.filter(|_| all_pages) {
                 Some(next) => {
                     let limit = usize::try_from(MAX_PAGE_SIZE).unwrap_or(usize::MAX);
-                    let listing = service.statements(&caller, &filter, Some(next), limit);
+                    let listing =
+                        services
+                            .statements
+                            .statements(&caller, &filter, Some(next), limit);
                     Some(listing.await?)
                 }
                 None => None,
@@ -316,8 +326,10 @@ pub(crate) async fn get(
     let caller = head.caller(&api).with_stale_reads(stale);
     let until = Instant::now() + head.limit_wait(wait);
     let session = path.session.as_ref();
-    let service = api.service();
-    let waiting = service.await_statement(&caller, path.job, session, until);
+    let services = api.services();
+    let waiting = services
+        .statements
+        .await_statement(&caller, path.job, session, until);
     let statement = waiting.await?;
     let view = present::statement_with_rows(&api, &caller, &statement, row_options).await?;
     Ok(mark_if_stale(&api, stale, Json(view).into_response()))
@@ -344,6 +356,10 @@ pub(crate) async fn cancel(
     head.query(&[]).finish()?;
     let session = path.session.as_ref();
     let caller = head.caller(&api);
-    let statement = api.service().cancel(&caller, path.job, session).await?;
+    let statement = api
+        .services()
+        .statements
+        .cancel(&caller, path.job, session)
+        .await?;
     Ok(Json(present::statement(&caller, &statement)?).into_response())
 }

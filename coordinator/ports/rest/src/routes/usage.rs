@@ -84,7 +84,11 @@ pub(crate) async fn in_format(api: &Api, head: &Head, format: &str) -> Result<Re
     let stale = query.flag("stale");
     query.finish()?;
     let caller = head.caller(api).with_stale_reads(stale);
-    let usage = api.service().usage(&caller, by, period_ms).await?;
+    let usage = api
+        .services()
+        .statements
+        .usage(&caller, by, period_ms)
+        .await?;
     let usage: Vec<UsageSum> = usage.into_iter().map(view).collect();
     let response = if format == CSV {
         let body = csv(&usage).map_err(ServiceError::internal)?;

@@ -32,7 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let users = api.service().users(&caller).await?;
+    let users = api.services().users.users(&caller).await?;
     let answer = ListUsersResponse { users };
     Ok(mark_if_stale(&api, stale, respond(answer)))
 }
@@ -53,7 +53,7 @@ pub(crate) async fn get(
     head: Head,
 ) -> Result<Response, Problem> {
     let (caller, stale) = head.reader(&api)?;
-    let details = api.service().user(&caller, user.as_str()).await?;
+    let details = api.services().users.user(&caller, user.as_str()).await?;
     Ok(mark_if_stale(&api, stale, respond(details.user)))
 }
 
@@ -78,7 +78,8 @@ pub(crate) async fn disable(
     let force = query.flag("force");
     query.finish()?;
     let outcome = api
-        .service()
+        .services()
+        .users
         .disable_user(&head.caller(&api), user.as_str(), force)
         .await?;
     Ok(respond(outcome))
@@ -101,7 +102,8 @@ pub(crate) async fn enable(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
-        .service()
+        .services()
+        .users
         .enable_user(&head.caller(&api), user.as_str())
         .await?;
     Ok(respond(outcome))
@@ -124,7 +126,8 @@ pub(crate) async fn hand_over(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let outcome = api
-        .service()
+        .services()
+        .rights
         .hand_over(&head.patient_caller(&api), user.as_str(), &body.value.to)
         .await?;
     Ok(respond(outcome))

@@ -18,7 +18,7 @@ use libra_storage::history::{profile_of, run_time_ms};
 
 use tokio::time::sleep;
 
-use crate::{BackgroundService, Caller, ErrorCode, Service, ServiceError};
+use crate::{BackgroundService, Caller, ErrorCode, ServiceError, StatementService};
 use explain::{Report, explain};
 
 /// Minimum run time of a statement whose profile is kept, in milliseconds.
@@ -28,7 +28,7 @@ const KEEP_INTERVAL: Duration = Duration::from_millis(300);
 /// Maximum number of statements that one search returns.
 const MAX_FOUND: usize = 500;
 
-impl Service {
+impl StatementService {
     /// Explains where a statement spends or has spent its time.
     ///
     /// # Errors
@@ -61,7 +61,7 @@ impl Service {
             return Ok(None);
         }
         let job = JobId(statement.job);
-        let found = self.inner.registry.history.find(job).await;
+        let found = self.core.registry.history.find(job).await;
         let found = found.map_err(ServiceError::internal)?;
         Ok(found.as_ref().and_then(profile_of))
     }
@@ -81,7 +81,7 @@ impl Service {
         }
         let forgotten = "Spark no longer has it. Spark forgets old plans, and all of them when it restarts. Libra \
                          keeps those of statements that ran for 1 s or longer";
-        let endpoint = self.inner.options.endpoints.of_session(&statement.endpoint);
+        let endpoint = self.core.options.endpoints.of_session(&statement.endpoint);
         let Ok(Some(endpoint)) = endpoint else {
             return Err(unknown(forgotten));
         };
@@ -95,7 +95,7 @@ impl Service {
         if report.plans.is_empty() {
             return Err(unknown(forgotten));
         }
-        let time_ms = run_time_ms(statement, self.now_ms());
+        let time_ms = run_time_ms(statement, self.core.now_ms());
         let shown = secrets::redact_statement(statement);
         let text = format!("{} {}", shown.code, shown.parameters);
         Ok(explain(job, &text, time_ms, report))
@@ -110,7 +110,7 @@ impl Service {
             return Ok(());
         }
         let profile = self.ask_for_profile(statement, options).await?;
-        let history = &self.inner.registry.history;
+        let history = &self.core.registry.history;
         let kept = history.put_profile(JobId(statement.job), &profile).await;
         kept.map_err(ServiceError::internal)
     }
@@ -119,7 +119,7 @@ impl Service {
 impl BackgroundService {
     /// Keeps the profile of each long statement, until the registry closes.
     pub async fn keep_profiles(self, options: ClientOptions) {
-        let mut changes = self.inner.registry.handle.subscribe();
+        let mut changes = self.core.registry.handle.subscribe();
         let mut from = (self.now_ms(), JobId(0));
         while changes.changed().await {
             sleep(KEEP_INTERVAL).await;
@@ -129,7 +129,7 @@ impl BackgroundService {
                 let Some(last) = statements.last() else { break };
                 from = (last.usage_at_ms, JobId(last.job + 1));
                 for statement in statements.iter().filter(|it| is_kept(it)) {
-                    if let Err(error) = self.keep_profile(statement, options).await {
+                    if let Err(error) = self.statements.keep_profile(statement, options).await {
                         tracing::debug!(%error, job = statement.job, "a profile is not kept");
                     }
                 }

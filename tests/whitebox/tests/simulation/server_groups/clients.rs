@@ -157,7 +157,7 @@ impl<'a> Client<'a> {
                     .service
                     .caller(Instant::now())
                     .with_unchecked_name(Some(user));
-                Box::pin(inside.service.submit(&caller, submission)).await
+                Box::pin(inside.service.statements.submit(&caller, submission)).await
             });
             Ok(JobId(submitted.await??.statement.record.job))
         };
@@ -210,6 +210,7 @@ impl<'a> Client<'a> {
                 let caller = inside.service.caller(Instant::now());
                 inside
                     .service
+                    .statements
                     .await_statement(&caller, job, None, Instant::now() + 8 * SECOND)
                     .await
             });

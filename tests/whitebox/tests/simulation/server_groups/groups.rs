@@ -69,6 +69,7 @@ impl Groups {
             anyhow::Ok(
                 inside
                     .service
+                    .pools
                     .put_pool(&caller, &GROUPS[0].parse()?, &change)
                     .await?,
             )
@@ -116,6 +117,7 @@ impl Groups {
                     let caller = inside.service.caller(Instant::now());
                     inside
                         .service
+                        .servers
                         .put_server_group(&caller, &name, &given, OtherSettings::KeepExcept(&[]))
                         .await
                 });

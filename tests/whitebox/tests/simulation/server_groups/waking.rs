@@ -75,6 +75,7 @@ async fn until_waiting_for(world: &World, job: JobId, reason: WaitReason) -> Res
         let found = world.at(world.one_of(&NODES), move |inside| async move {
             inside
                 .service
+                .statements
                 .statement(&inside.service.caller(Instant::now()), job, None)
                 .await
         });
@@ -92,7 +93,13 @@ async fn complete_names(world: &World, session: &str) -> Result<Option<ErrorCode
     let session = session.parse()?;
     let names = world.at(world.one_of(&NODES), |inside| async move {
         let caller = inside.service.caller(Instant::now());
-        Box::pin(inside.service.names(&caller, &session, &NameQuery::Tables)).await
+        Box::pin(
+            inside
+                .service
+                .sessions
+                .names(&caller, &session, &NameQuery::Tables),
+        )
+        .await
     });
     Ok(names.await?.err().map(|it| it.code))
 }

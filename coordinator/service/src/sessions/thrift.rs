@@ -1,19 +1,16 @@
-//! Use cases for Thrift clients. Their sessions and cursors are in the registry, so that every node can answer their calls.
+//! Use cases for Thrift clients. Their sessions are in the registry, so that every node can answer their calls.
 
-use libra_proto::registry::{Cursor, MoveCursor, SessionRecord, TouchSession, applied, command};
+use libra_proto::registry::{SessionRecord, TouchSession, command};
 use libra_proto::types::SessionId;
 use libra_raft::registry::Registry;
 use uuid::Uuid;
 
-use crate::{
-    Caller, ErrorCode, NewClientSession, Service, ServiceError, StatementSnapshot,
-    client_session_id,
-};
+use crate::{Caller, ErrorCode, NewClientSession, ServiceError, SessionService, client_session_id};
 
 /// A Thrift client does not ask again. So its call waits several times for a Spark application that is being launched.
 const MAX_OPEN_WAITS: usize = 6;
 
-impl Service {
+impl SessionService {
     /// Opens the session of a Thrift client. `handle` finds it later.
     ///
     /// # Errors
@@ -24,11 +21,11 @@ impl Service {
         handle: Uuid,
         new: NewClientSession,
     ) -> Result<SessionRecord, ServiceError> {
-        self.catch_up(caller).await?;
-        if !self.has_pool(&new.pool) {
+        self.core.catch_up(caller).await?;
+        if !self.pools.has_pool(&new.pool) {
             return Err(ServiceError::unknown_pool(&new.pool));
         }
-        self.check_pool(caller, &new.pool)?;
+        self.pools.check_pool(caller, &new.pool)?;
         let id = client_session_id(&caller.user, &handle.to_string());
         let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
         self.open_patiently(caller, &id, new).await
@@ -48,8 +45,9 @@ impl Service {
             .client_session(id)
             .filter(|it| caller.owns(&it.user) && it.state().is_live());
         let session = session.ok_or_else(|| ServiceError::unknown_session(id))?;
-        let of_group =
-            self.view(|it| Some(it.server_group(session.group())?.spark_version.clone()));
+        let of_group = self
+            .core
+            .view(|it| Some(it.server_group(session.group())?.spark_version.clone()));
         let known = session
             .incarnation
             .map(|it| it.spark_version)
@@ -78,7 +76,7 @@ impl Service {
                 .is_err_and(|it| it.code == ErrorCode::SessionStarting)
             {
                 opened = self
-                    .open_client_session(&self.with_new_deadline(caller), id, new.clone())
+                    .open_client_session(&self.core.with_new_deadline(caller), id, new.clone())
                     .await;
             }
         }
@@ -103,13 +101,14 @@ impl Service {
                 .find(|it| it.client.as_ref().is_some_and(|it| it.thrift.is_some()))
                 .cloned()
         };
-        let mut found = self.view(find);
+        let mut found = self.core.view(find);
         if found.as_ref().is_none_or(|it| it.incarnation.is_none()) {
-            self.catch_up(caller).await?;
-            found = self.view(find);
+            self.core.catch_up(caller).await?;
+            found = self.core.view(find);
         }
         let session = found.ok_or_else(|| ServiceError::unknown_session(handle))?;
         match self
+            .auth
             .act_for(caller.clone(), session.user.parse().ok())
             .await
         {
@@ -133,30 +132,9 @@ impl Service {
             session_id: session.session_id.clone(),
             thrift_connection: Some(connection.to_owned()),
         };
-        self.propose(caller, command::Kind::TouchSession(touch))
+        self.core
+            .propose(caller, command::Kind::TouchSession(touch))
             .await
             .map(drop)
-    }
-
-    /// Sets the cursor of a statement. Returns false if another call has moved it since `statement` was read.
-    ///
-    /// # Errors
-    /// When the caller may not read the result, or there is no leader.
-    pub async fn move_cursor(
-        &self,
-        caller: &Caller,
-        statement: &StatementSnapshot,
-        next: Cursor,
-    ) -> Result<bool, ServiceError> {
-        caller.may_read_result(statement)?;
-        let command = MoveCursor {
-            job: statement.record.job,
-            expected: statement.record.cursor,
-            next: Some(next),
-        };
-        let applied = self
-            .propose(caller, command::Kind::MoveCursor(command))
-            .await?;
-        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
     }
 }

@@ -7,7 +7,7 @@ use libra_actors::spark::Cores;
 use libra_proto::admin::{Server, ServerGroup};
 use libra_raft::registry::Registry;
 
-use crate::{Caller, Service, ServiceError};
+use crate::{Caller, ClusterService, ServiceError};
 
 /// A Spark server, with what the overview shows of it.
 #[derive(Debug, Clone)]
@@ -28,18 +28,18 @@ pub(crate) struct ServerReport {
     cores: Option<Cores>,
 }
 
-impl Service {
+impl ClusterService {
     /// Returns the servers of all groups. Does not wait for Spark.
     ///
     /// # Errors
     /// When the caller is neither an admin nor a viewer, or there is no leader.
     pub async fn spark_servers(&self, caller: &Caller) -> Result<Vec<SparkServer>, ServiceError> {
-        let groups = self.server_groups(caller).await?;
-        let reports = self.inner.checkups.server_reports();
+        let groups = self.servers.server_groups(caller).await?;
+        let reports = self.checkups.server_reports();
         let mut all = Vec::new();
         for ServerGroup { name, servers, .. } in groups {
             for server in servers {
-                all.extend(self.view(|registry| {
+                all.extend(self.core.view(|registry| {
                     let endpoint = registry.server(&server.id)?.endpoint();
                     let report = reports.get(&endpoint).cloned().unwrap_or_default();
                     Some(SparkServer {
@@ -59,8 +59,8 @@ impl Service {
 
     /// Asks the plug-ins of all working servers. The keys are endpoints.
     pub(crate) async fn ask_servers(&self) -> BTreeMap<String, ServerReport> {
-        let mut servers = self.all_servers();
-        servers.retain(|(name, _)| self.options().endpoints.is_up(name) != Some(false));
+        let mut servers = self.servers.all_servers();
+        servers.retain(|(name, _)| self.core.options().endpoints.is_up(name) != Some(false));
         let reports = servers.into_iter().map(|(name, client)| async move {
             let (version, cores) = tokio::join!(client.spark_version(), client.cores());
             (

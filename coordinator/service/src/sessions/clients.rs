@@ -1,0 +1,356 @@
+//! Use cases for sessions that belong to one client of Spark Connect, Flight SQL, Livy or Thrift.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_proto::registry::{
+    ClientConnection, ClientSession, ClonedSession, CreateSession, Incarnation, LivySession, Mode,
+    ResetSession, SessionRecord, SessionState, SessionStateRecord, ThriftSession, TouchSession,
+    command,
+};
+use libra_proto::types::{SessionId, UserName};
+use tokio::time::{Instant, timeout_at};
+use uuid::Uuid;
+
+use crate::canonical::body_hash;
+use crate::sessions::conf::{check_client_conf, is_launch_key};
+use crate::sessions::names::session_id_of;
+use crate::{Caller, ErrorCode, NewSession, ServiceError, SessionService};
+
+/// Minimum idle timeout of a client's session on a shared Spark server, where a session costs little. One hour is also
+/// Spark's own default.
+const MIN_SHARED_IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// The first call of a client waits at most this long until the client's session is open. Then the client has to
+/// retry, because proxies interrupt longer calls.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(50);
+/// A client that closes its session waits at most this long until Spark has stopped what ran in the session.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of times that a client's calls renew its session's idle timeout within one timeout period. Each
+/// renewal costs a commit in the Raft log.
+const RENEWALS_PER_TIMEOUT: u64 = 12;
+
+/// Parameters of a session that belongs to one client.
+#[derive(Debug, Clone, Default)]
+pub struct NewClientSession {
+    /// UUID of the session, chosen by the client.
+    pub spark_session_id: String,
+    /// The session whose Spark application the new session uses.
+    pub host: Option<SessionId>,
+    /// The session to copy. The copy lives on the same Spark server.
+    pub clone_of: Option<SessionId>,
+    /// The pool that the client names; empty = none.
+    pub pool: String,
+    /// Settings of the Spark session. If the session gets a Spark application of its own, they are also settings of the
+    /// application.
+    pub conf: BTreeMap<String, String>,
+    /// Set only if the client has no id, so that only its connection identifies the client. True = the client has
+    /// certainly just started. False = the client may have lost an earlier connection.
+    pub is_first_connection: Option<bool>,
+    /// Set for a client of Livy's API.
+    pub livy: Option<LivySession>,
+    /// Set for a Thrift client.
+    pub thrift: Option<ThriftSession>,
+    /// The client's call goes straight to Spark. Other clients only submit statements, which can queue for a server.
+    pub needs_server: bool,
+}
+
+/// Returns the registry's id for a client's session; `None` if `spark_session_id` is not a UUID. The id contains the
+/// user's name, because two users may choose the same UUID.
+pub fn client_session_id(user: &UserName, spark_session_id: &str) -> Option<SessionId> {
+    let uuid = Uuid::parse_str(spark_session_id).ok()?;
+    session_id_of(user, &uuid.to_string())
+}
+
+/// Takes the settings for the launch out of `conf`, and returns them with the name of the session that owns the
+/// application. Clients open many short sessions, so those of one user share an application if these settings are equal.
+fn host_of_thrift_session(
+    group: &str,
+    conf: &mut BTreeMap<String, String>,
+) -> Result<(SessionId, BTreeMap<String, String>), ServiceError> {
+    let for_launch: BTreeMap<_, _> = conf.extract_if(.., |key, _| is_launch_key(key)).collect();
+    let hash = body_hash(&serde_json::json!([group, for_launch]));
+    let name = format!(
+        "thrift-{:08x}",
+        hash.first_chunk().map_or(0, |it| u32::from_be_bytes(*it))
+    );
+    Ok((name.parse().map_err(ServiceError::internal)?, for_launch))
+}
+
+/// The error for a session that could not be opened.
+fn session_failed(record: &SessionRecord) -> ServiceError {
+    let error = record.error.clone().unwrap_or_default();
+    let message = format!(
+        "session `{}` has failed: {}",
+        record.session_id, error.message
+    );
+    ServiceError::new(ErrorCode::SessionFailed, message)
+}
+
+impl SessionService {
+    /// Returns the session's record from this node's copy of the registry, without asking the leader.
+    pub fn client_session(&self, id: &SessionId) -> Option<SessionRecord> {
+        self.core.view(|registry| registry.session(id).cloned())
+    }
+
+    /// Whether the session lives without a server, according to this node's copy of the registry.
+    pub fn is_parked(&self, id: &SessionId) -> bool {
+        self.core
+            .view(|registry| registry.session(id).is_some_and(SessionRecord::is_parked))
+    }
+
+    /// Whether the session is open, and its Spark session is still `lives_in`.
+    pub fn is_client_session(&self, id: &SessionId, lives_in: &Incarnation) -> bool {
+        self.core.view(|registry| {
+            let session = registry.session(id);
+            let open = session.filter(|session| session.state() == SessionState::Open);
+            let incarnation = open.and_then(|session| session.incarnation.as_ref());
+            incarnation
+                .is_some_and(|it| it.server_side_session_id == lives_in.server_side_session_id)
+        })
+    }
+
+    /// Creates the session of a client if it does not exist yet, and waits until it is open. A parked session asks for a
+    /// server, and is returned at once unless the call needs one.
+    ///
+    /// # Errors
+    /// When the session is refused or fails, or there is no leader. [`ErrorCode::SessionStarting`] if the session is
+    /// not open after 50 s.
+    pub async fn open_client_session(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+        new: NewClientSession,
+    ) -> Result<SessionRecord, ServiceError> {
+        caller.may_run()?;
+        self.core.refuse_while_draining()?;
+        let until = Instant::now() + OPEN_TIMEOUT;
+        let mut waiter = self.core.waiters.session_waiter(id);
+        let needs_server = new.needs_server;
+        let mut create = self.client_session_command(caller, id, new).await?;
+        while let Err(error) = self
+            .core
+            .propose(caller, command::Kind::CreateSession(create.clone()))
+            .await
+        {
+            // The server may have been drained after it was chosen.
+            if error.code != ErrorCode::EndpointNotFound || !self.servers.place(&mut create)? {
+                return Err(error);
+            }
+        }
+        loop {
+            let found = self.client_session(id);
+            let found = found.ok_or_else(|| ServiceError::unknown_session(id))?;
+            match found.state() {
+                SessionState::Open => return Ok(found),
+                SessionState::Failed => return Err(session_failed(&found)),
+                SessionState::Closing | SessionState::Closed => {
+                    let message = format!("session `{id}` was closed");
+                    return Err(ServiceError::new(ErrorCode::SessionClosed, message));
+                }
+                SessionState::Starting if found.is_parked() && !needs_server => return Ok(found),
+                SessionState::Unspecified | SessionState::Starting => {}
+            }
+            if !matches!(timeout_at(until, waiter.changed()).await, Ok(Ok(()))) {
+                self.servers.refuse_if_starts_fail(found.group())?;
+                let message = format!("session `{id}` is starting");
+                return Err(ServiceError::new(ErrorCode::SessionStarting, message));
+            }
+        }
+    }
+
+    /// The command that creates the session of a client.
+    pub(crate) async fn client_session_command(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+        new: NewClientSession,
+    ) -> Result<CreateSession, ServiceError> {
+        let is_shared = self.mode(caller).await? != Mode::Isolated;
+        let idle = self.client_idle_timeout(is_shared);
+        let config = self.core.config();
+        // A call that only wakes its session need not name a pool.
+        let live = self.client_session(id).filter(|it| it.state().is_live());
+        let group = live.map_or_else(
+            || self.pools.group_for(caller, &new.pool),
+            |it| it.group().to_owned(),
+        );
+        let is_exclusive = self.servers.is_exclusive(&group);
+        let errors = check_client_conf(&new.conf, is_exclusive.then_some(&config.spark));
+        if !errors.is_empty() {
+            return Err(ServiceError::invalid_fields(errors));
+        }
+        self.rights.check_locked_settings(caller, new.conf.keys())?;
+        let user = &caller.user;
+        let mut create = self.create_command(id.to_string(), user, &group, new.conf, idle)?;
+        let host = if new.thrift.is_some() && is_exclusive {
+            Some(host_of_thrift_session(&group, &mut create.conf)?)
+        } else {
+            new.host
+                .filter(|_| !is_shared)
+                .map(|host| (host, BTreeMap::new()))
+        };
+        if let Some((host, conf)) = host {
+            let host = self.host_session(caller, &host, &group, conf).await?;
+            (create.endpoint, create.server_group) = (host.endpoint, host.server_group);
+            create.application = None;
+        }
+        let parent = new.clone_of.and_then(|id| self.client_session(&id));
+        if let Some(parent) = &parent {
+            create.endpoint.clone_from(&parent.endpoint);
+            create.server_group.clone_from(&parent.server_group);
+            create.application = None;
+        }
+        self.servers.refuse_if_dead(&create.endpoint)?;
+        let parent_id = parent.as_ref().map(|parent| parent.session_id.clone());
+        let clone_of = parent.and_then(|parent| parent.incarnation);
+        create.spark_session_id = new.spark_session_id;
+        // Spark's Python workers insert the user id into a URL without escaping it. So this id has only characters
+        // that need no escaping.
+        let own_id = || format!("client.{user}");
+        create.client = Some(Box::new(ClientSession {
+            // Spark copies a session only within one Spark user, so the copy gets the user id of the original.
+            spark_user_id: clone_of
+                .as_ref()
+                .map_or_else(own_id, |parent| parent.spark_user_id.clone()),
+            clone_of: clone_of.map(|parent| ClonedSession {
+                spark_session_id: parent.spark_session_id,
+                server_side_session_id: parent.server_side_session_id,
+                session_id: parent_id.unwrap_or_default(),
+            }),
+            server_side_session_id: String::new(),
+            pool: new.pool,
+            livy: new.livy,
+            thrift: new.thrift,
+            connection: new.is_first_connection.map(|is_first| ClientConnection {
+                node_id: self.core.options.node_id.0,
+                boot_id: self.core.options.process.identity.boot_id(),
+                is_first,
+            }),
+        }));
+        Ok(create)
+    }
+
+    /// The idle timeout of a client's session; `None` = none. `is_shared`: whether the cluster runs in SHARED mode.
+    pub(crate) fn client_idle_timeout(&self, is_shared: bool) -> Option<Duration> {
+        let least = if is_shared {
+            MIN_SHARED_IDLE_TIMEOUT
+        } else {
+            Duration::ZERO
+        };
+        self.core
+            .config()
+            .session
+            .idle_timeout
+            .map(|idle| idle.max(least))
+    }
+
+    /// The caller's session `host`. Creates the session if it does not exist.
+    async fn host_session(
+        &self,
+        caller: &Caller,
+        host: &SessionId,
+        group: &str,
+        conf: BTreeMap<String, String>,
+    ) -> Result<SessionRecord, ServiceError> {
+        let id = self.resolve_own_session(caller, host);
+        let new = NewSession {
+            id: Some(host.clone()),
+            conf: self.earlier_conf(&id).unwrap_or(conf),
+            timeout_minutes: None,
+            idempotency_key: String::new(),
+            body_hash: Vec::new(),
+        };
+        match self.create_session_in(caller, group, new).await {
+            Ok(session) => Ok(session.record),
+            Err(error) if error.code == ErrorCode::SessionTaken => {
+                self.touch_client_session(&id).await;
+                let found = self.client_session(&id);
+                let found = found.filter(|found| caller.owns(&found.user));
+                found.ok_or_else(|| ServiceError::unknown_session(host).hidden())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Closes the session of a client, and waits until Spark has stopped what ran in it.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn close_client_session(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+    ) -> Result<(), ServiceError> {
+        self.close_session(caller, id).await?;
+        self.until_closed(id, Instant::now() + CLOSE_TIMEOUT).await;
+        Ok(())
+    }
+
+    /// Renews the idle timeout of a session because its client is active. Does nothing if the timeout was renewed
+    /// recently.
+    pub async fn touch_client_session(&self, id: &SessionId) {
+        let now_ms = self.core.now_ms();
+        let is_due = self.core.view(|registry| {
+            registry.session(id).is_some_and(|session| {
+                let idle_ms = now_ms.saturating_sub(session.last_activity_ms);
+                session.idle_timeout_ms != 0
+                    && idle_ms > session.idle_timeout_ms / RENEWALS_PER_TIMEOUT
+            })
+        });
+        if is_due {
+            let touch = TouchSession {
+                session_id: id.to_string(),
+                thrift_connection: None,
+            };
+            let caller = self.core.caller(Instant::now());
+            // An error does no harm, because the client's next call tries again.
+            let _ = self
+                .core
+                .propose(&caller, command::Kind::TouchSession(touch))
+                .await;
+        }
+    }
+
+    /// Moves a client's session to a new Spark session, because Spark no longer has the Spark session `lost`. Does
+    /// nothing if the session has moved already, or if Libra does not keep the session's state.
+    pub async fn continue_client_session(
+        &self,
+        id: &SessionId,
+        lost: &Incarnation,
+        reason: String,
+    ) {
+        let session = self.client_session(id);
+        // A reset that names an earlier Spark session would end the statements that were left behind there.
+        let is_there = |it: &SessionRecord| it.spark_session_id == lost.spark_session_id;
+        let Some(session) = session.filter(|it| it.keeps_state && is_there(it)) else {
+            return;
+        };
+        let reset = ResetSession {
+            session_id: id.to_string(),
+            epoch: session.epoch,
+            old_spark_session_id: lost.spark_session_id.clone(),
+            new_spark_session_id: Uuid::new_v4().to_string(),
+            reason,
+            ..ResetSession::default()
+        };
+        // The caller tries again if this is refused.
+        let caller = self.core.caller(Instant::now());
+        let _ = self
+            .core
+            .propose(&caller, command::Kind::ResetSession(reset))
+            .await;
+    }
+
+    /// Whether the caller's next statement in the session is refused, because the session has lost a part of its state.
+    pub fn has_unreported_loss(&self, caller: &Caller, id: &SessionId) -> bool {
+        self.core
+            .view(|registry| registry.has_unreported_loss(id, caller.user.as_str()))
+    }
+
+    /// What this node knows about the state of a session in Spark.
+    pub fn session_state(&self, id: &SessionId) -> Option<Arc<SessionStateRecord>> {
+        self.core
+            .view(|registry| registry.session_state(id).cloned())
+    }
+}

@@ -1,0 +1,358 @@
+//! Records the operations of Spark Connect clients in the registry. Libra does not run these operations
+//! itself: `libra_connect` forwards them to Spark.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_proto::registry::{
+    Attend, CancelStatements, Finish, Forwarded, NoteSessionState, RejectionCode, SessionRecord,
+    SessionStateChange, StatementError, StatementRecord, StatementSource, StatementState,
+    StreamingQuery, Submit, UpdateOperation, Written, applied, command,
+};
+use libra_proto::types::{JobId, SessionId};
+use libra_raft::registry::Registry;
+use tokio::time::{Instant, sleep};
+
+use crate::statements::dbt::label_dbt_statement;
+use crate::statements::tags::check_tags;
+use crate::{Caller, OperationService, ServiceError};
+
+/// Pause before a command is proposed again because the registry did not answer.
+const RETRY_EVERY: Duration = Duration::from_millis(200);
+
+/// An operation of a Spark Connect client, which Libra forwards to Spark.
+#[derive(Debug, Clone)]
+pub struct ClientOperation {
+    pub session: SessionId,
+    pub operation_id: String,
+    pub pool: String,
+    /// The SQL text, or a short description of the operation.
+    pub code: String,
+    pub description: Option<String>,
+    pub reattachable: bool,
+    /// Tags by which the client can interrupt the operation.
+    pub tags: Vec<String>,
+    /// Tags of the statement, for lists and for its usage.
+    pub statement_tags: Vec<String>,
+    /// True if the operation is known to change nothing. False = not known.
+    pub only_reads: bool,
+    /// Whether the operation cannot change the state of its session.
+    pub leaves_session_unchanged: bool,
+    /// True if the operation starts a streaming query, which continues after the operation and its client have ended.
+    pub starts_stream: bool,
+    /// Error from Spark's analysis of the operation. An operation with such an error takes no slot.
+    pub failed: Option<StatementError>,
+}
+
+/// The operations of a session that a client wants to stop.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum InterruptTarget {
+    All,
+    Tag(String),
+    Operation(String),
+}
+
+impl InterruptTarget {
+    fn includes(&self, record: &StatementRecord) -> bool {
+        let forwarded = record.forwarded.as_ref();
+        forwarded.is_some_and(|forwarded| match self {
+            Self::All => true,
+            Self::Tag(tag) => forwarded.tags.contains(tag),
+            Self::Operation(id) => record.operation_id == *id,
+        })
+    }
+}
+
+impl OperationService {
+    /// Returns the statement of a client's operation from this node's copy of the registry, without asking the leader.
+    pub fn client_operation(
+        &self,
+        session: &SessionId,
+        operation_id: &str,
+    ) -> Option<Arc<StatementRecord>> {
+        self.core
+            .view(|registry| registry.forwarded(session, operation_id).cloned())
+    }
+
+    /// Whether a client's new query may be sent to Spark before its statement is committed. Each node may use only its
+    /// share of the free slots for such queries, so that all nodes together do not use more slots than are free.
+    /// `ahead` is the number of this node's other queries that were sent to Spark, but are not committed yet.
+    pub fn may_send_before_commit(
+        &self,
+        caller: &Caller,
+        query: &ClientOperation,
+        ahead: usize,
+    ) -> bool {
+        let may_run = caller
+            .may_run()
+            .and(self.pools.check_pool(caller, &query.pool));
+        if may_run.and(self.core.refuse_while_draining()).is_err()
+            || self.rights.checks_rights(caller)
+        {
+            return false;
+        }
+        let now_ms = self.core.now_ms();
+        self.core.view(|registry| {
+            // A move would not know the query, and would cancel it.
+            let stays = |it: &&SessionRecord| {
+                let is_drained = registry
+                    .server(&it.endpoint)
+                    .is_some_and(|it| registry.is_being_emptied(it));
+                !is_drained && it.pending_move(now_ms).is_none()
+            };
+            let session = registry.session(&query.session).filter(stays);
+            let spare = session.map_or(0, |it| registry.spare_slots(&it.endpoint, &query.pool));
+            let nodes = registry.nodes().count().max(1);
+            let is_new = registry
+                .forwarded(&query.session, &query.operation_id)
+                .is_none();
+            is_new && (ahead + 1).saturating_mul(nodes) <= spare as usize
+        })
+    }
+
+    /// Accepts a client's operation as a statement, or finds the statement with the same operation id.
+    ///
+    /// # Errors
+    /// When the operation is refused, or there is no leader.
+    pub async fn begin_operation(
+        &self,
+        caller: &Caller,
+        operation: ClientOperation,
+    ) -> Result<Arc<StatementRecord>, ServiceError> {
+        caller.may_run()?;
+        self.core.refuse_while_draining()?;
+        self.pools.check_pool(caller, &operation.pool)?;
+        check_tags(&operation.statement_tags)
+            .map_err(|error| ServiceError::invalid_fields(vec![error]))?;
+        let process = &self.core.options.process.identity;
+        let mut submit = Submit {
+            session_id: operation.session.to_string(),
+            user: caller.user.to_string(),
+            pool: operation.pool,
+            code: operation.code,
+            description: operation.description,
+            tags: operation.statement_tags,
+            kind: "sql".to_owned(),
+            operation_id: operation.operation_id,
+            source: StatementSource::Connect.into(),
+            credential: caller.credential(),
+            access: Some(Box::new(self.rights.statement_access(caller))),
+            sender: caller.identity().map(|it| Box::new(it.to_use())),
+            failed: operation.failed.map(Box::new),
+            forwarded: Some(Box::new(Forwarded {
+                reattachable: operation.reattachable,
+                node_id: self.core.options.node_id.0,
+                boot_id: process.boot_id(),
+                left_at_ms: 0,
+                tags: operation.tags,
+                only_reads: operation.only_reads,
+                leaves_session_unchanged: operation.leaves_session_unchanged,
+                starts_stream: operation.starts_stream,
+                ..Forwarded::default()
+            })),
+            ..Submit::default()
+        };
+        label_dbt_statement(&mut submit);
+        let applied = self
+            .core
+            .propose(caller, command::Kind::Submit(submit))
+            .await?;
+        let applied::Result::Submitted(submitted) = applied else {
+            return Err(ServiceError::internal("the registry returned no statement"));
+        };
+        let statement = submitted.statement.unwrap_or_default();
+        if submitted.replayed && !statement.state().has_ended() {
+            self.record_client(JobId(statement.job), false).await;
+        }
+        Ok(Arc::new(statement))
+    }
+
+    /// Waits until an operation has left the queue, and returns its statement.
+    ///
+    /// # Errors
+    /// When the registry has stopped.
+    ///
+    /// # Cancel safety
+    /// Nothing is lost when the future is dropped.
+    pub async fn until_started(&self, job: JobId) -> Result<Arc<StatementRecord>, ServiceError> {
+        let mut waiter = self.core.waiters.waiter(job, None);
+        loop {
+            let found = self.core.view(|registry| registry.statement(job).cloned());
+            let found = found.ok_or_else(|| ServiceError::unknown_statement(job, None))?;
+            if found.state() != StatementState::Queued && !found.waits_again {
+                return Ok(found);
+            }
+            let changed = waiter.changed().await;
+            changed.map_err(|_| ServiceError::no_leader(false))?;
+        }
+    }
+
+    /// Whether the operation's client is connected to this node, according to the registry.
+    pub fn has_client_here(&self, record: &StatementRecord) -> bool {
+        let boot_id = self.core.options.process.identity.boot_id();
+        let forwarded = record.forwarded.as_ref();
+        forwarded.is_some_and(|it| it.boot_id == boot_id && it.left_at_ms == 0)
+    }
+
+    /// Whether the statement is queued or running, according to this node's copy of the registry.
+    pub fn is_active(&self, job: JobId) -> bool {
+        self.core.view(|registry| {
+            let statement = registry.statement(job);
+            statement.is_some_and(|it| !it.state().has_ended())
+        })
+    }
+
+    /// Whether the operation still runs but its client has disconnected, according to the registry. If the client is
+    /// in fact connected to this node, the node must correct the registry.
+    pub fn is_abandoned(&self, job: JobId) -> bool {
+        let found = self.core.view(|registry| registry.statement(job).cloned());
+        found.is_some_and(|record| {
+            let forwarded = record.forwarded.as_ref();
+            let has_left = forwarded.is_some_and(|forwarded| forwarded.left_at_ms != 0);
+            has_left && !record.state().has_ended()
+        })
+    }
+
+    /// Records in the registry that the operation's client is connected to this node, or that the client has left.
+    pub async fn record_client(&self, job: JobId, has_left: bool) {
+        let attend = Attend {
+            job: job.0,
+            node_id: self.core.options.node_id.0,
+            boot_id: self.core.options.process.identity.boot_id(),
+            has_left,
+        };
+        self.commit(command::Kind::Attend(attend)).await;
+    }
+
+    /// The operations that have not ended and whose clients are connected to this node, according to the registry.
+    pub fn operations_here(&self) -> Vec<JobId> {
+        let boot_id = self.core.options.process.identity.boot_id();
+        self.core.view(|registry| {
+            let here = registry.connected_operations(&boot_id);
+            here.map(|record| JobId(record.job)).collect()
+        })
+    }
+
+    /// The error of an operation that has exceeded a limit of its pool; `None` if it has not.
+    pub async fn limit_error(&self, job: JobId) -> Option<StatementError> {
+        // The node that has stopped the operation may have applied more of the log than this node. Without a leader,
+        // this node uses what it has applied.
+        let _ = self
+            .core
+            .read_index(&self.core.caller(Instant::now()))
+            .await;
+        self.core
+            .view(|registry| registry.statement(job)?.limit_error())
+    }
+
+    /// Records the streaming query that an operation has started.
+    pub async fn record_streaming_query(&self, job: JobId, query: StreamingQuery) {
+        let update = UpdateOperation {
+            job: job.0,
+            is_finished: false,
+            streaming_query: Some(query),
+        };
+        self.commit(command::Kind::UpdateOperation(update)).await;
+    }
+
+    /// Records what a call has changed in a client's session. `change` comes from Libra's plug-in in Spark.
+    pub async fn note_session_state(&self, id: &SessionId, change: SessionStateChange) {
+        let note = NoteSessionState {
+            session_id: id.to_string(),
+            change: Some(change),
+        };
+        self.commit(command::Kind::NoteSessionState(note)).await;
+    }
+
+    /// Commits how an operation has ended. Has no effect if the registry already knows the end. `failure`: its error, and
+    /// what it has written. `keeps_slot`: whether Spark may still run tasks of the operation. `session_state`: what the
+    /// operation has changed in its session.
+    pub async fn end_operation(
+        &self,
+        job: JobId,
+        state: StatementState,
+        failure: Option<(Written, StatementError)>,
+        keeps_slot: bool,
+        session_state: Option<SessionStateChange>,
+    ) {
+        let (written, error) = failure.unzip();
+        let epoch_of = |registry: &Registry| {
+            let id = registry.statement(job)?.session_id.parse().ok()?;
+            registry.session(&id).map(|session| session.epoch)
+        };
+        let finish = |epoch| {
+            command::Kind::Finish(Finish {
+                job: job.0,
+                epoch,
+                state: state.into(),
+                error: error.clone(),
+                written: written.unwrap_or_default().into(),
+                needs_cleanup: keeps_slot,
+                session_state: session_state.clone(),
+                ..Finish::default()
+            })
+        };
+        let mut epoch = self.core.view(epoch_of).unwrap_or_default();
+        // The registry refuses the command if the session has moved since the epoch was read. Then the loop tries
+        // again with the newer epoch.
+        while let Some(newer) = self.commit(finish(epoch)).await {
+            epoch = newer;
+        }
+    }
+
+    /// Proposes a command again and again until the registry answers. If the registry refuses the command because its
+    /// epoch is too old, returns the session's current epoch.
+    async fn commit(&self, kind: command::Kind) -> Option<u64> {
+        loop {
+            let caller = self.core.caller(Instant::now());
+            match self.core.try_propose(&caller, kind.clone()).await {
+                Ok(Err(refusal)) if refusal.code() == RejectionCode::StaleEpoch => {
+                    return Some(refusal.limit);
+                }
+                Ok(_) => return None,
+                Err(_) => sleep(RETRY_EVERY).await,
+            }
+        }
+    }
+
+    /// Cancels the client's operations that `target` selects: queued ones at once, running ones as soon as Spark has
+    /// stopped them. Returns the operation ids.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn interrupt_operations(
+        &self,
+        caller: &Caller,
+        session: &SessionId,
+        target: &InterruptTarget,
+    ) -> Result<Vec<String>, ServiceError> {
+        let chosen: Vec<_> = self.core.view(|registry| {
+            let active = registry.active_of(session);
+            let chosen = active.filter(|it| target.includes(it) && caller.may_continue(Some(it)));
+            chosen.cloned().collect()
+        });
+        if chosen.is_empty() {
+            return Ok(Vec::new());
+        }
+        let jobs = chosen.iter().map(|record| record.job).collect();
+        let cancel = command::Kind::CancelStatements(CancelStatements { jobs });
+        self.core.propose(caller, cancel).await?;
+        let chosen = chosen.iter();
+        Ok(chosen.map(|record| record.operation_id.clone()).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_who_choose_the_same_id_have_different_sessions() {
+        let uuid = "0b1f8a9c-6f5e-4d1c-9a57-2f6f2f0d4c11";
+        let id = |user: &str| client_session_id(&user.parse().unwrap(), uuid).unwrap();
+        assert_eq!(id("ann").as_str(), format!("{uuid}@ann"));
+        let (one, other) = ("a".repeat(127) + "1", "a".repeat(127) + "2");
+        assert_ne!(id(&one), id(&other));
+        assert_eq!(client_session_id(&"ann".parse().unwrap(), "1"), None);
+    }
+}
