@@ -1,13 +1,21 @@
-"""Fails if a folder of the service has too many files, or if a port can use the service without naming a caller."""
+"""Fails if a crate, a service or a folder of the services is too large, if a port can use a service without naming a
+caller, or if it gets a service that it does not use.
+"""
 
+import collections
 import pathlib
 import re
 import sys
+import tomllib
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCE = ROOT / "coordinator/service/src"
 MAX_FILES = 15
-# The public methods of `Service` that take no `Caller`, by their reason. A method that only the node or a background
+# Private methods count too.
+MAX_METHODS = 80
+# Comments and empty lines count, tests do not.
+MAX_CRATE_LINES = 20_000
+# The public methods of the services that take no `Caller`, by their reason. A method that only the node or a background
 # task needs belongs to `BackgroundService`.
 WITHOUT_CALLER = {
     "they find out who the caller is, or record that": """
@@ -24,31 +32,61 @@ WITHOUT_CALLER = {
         client_operation until_started has_client_here is_active is_abandoned record_client operations_here limit_error
         record_streaming_query end_operation is_parked""",
 }
-IMPL = re.compile(r"^impl Service \{$(.*?)^\}", re.M | re.S)
-METHOD = re.compile(r"^    pub (?:const |async )?fn (\w+)(.*?)\{$", re.M | re.S)
+IMPL = re.compile(r"^impl (Core|\w+Service) \{$(.*?)^\}", re.M | re.S)
+METHOD = re.compile(r"^    (pub\S* )?(?:const |async )?fn (\w+)(.*?)\{$", re.M | re.S)
 TAKES_CALLER = re.compile(r"\w: &?Caller\b")
+TEST_FILE = re.compile(r"(^|/)tests?(/|\.rs$)|_tests\.rs$")
+TEST_MODULE = "#[cfg(test)]\nmod tests {"
+PORT_SERVICE = re.compile(r"^    pub (\w+): Arc<(?:Core|\w+Service)>,$", re.M)
 
 
-def problems():
+def shipped(folder):
+    """The Rust code in a folder, without its tests."""
+    paths = [path for path in folder.rglob("*.rs") if not TEST_FILE.search(path.relative_to(ROOT).as_posix())]
+    return "".join(path.read_text(encoding="utf-8").partition(TEST_MODULE)[0] for path in paths)
+
+
+def size_problems():
+    for crate in tomllib.loads((ROOT / "Cargo.toml").read_text(encoding="utf-8"))["workspace"]["members"]:
+        lines = shipped(ROOT / crate / "src").count("\n")
+        if lines > MAX_CRATE_LINES:
+            yield f"{crate}: {lines} shipped lines; allowed: {MAX_CRATE_LINES}"
     for folder in sorted({path.parent for path in SOURCE.rglob("*.rs")}):
         count = sum(path.is_file() for path in folder.iterdir())
         if count > MAX_FILES:
             yield f"{folder.relative_to(ROOT)}: {count} files; allowed: {MAX_FILES}"
-    blocks = [block for path in SOURCE.rglob("*.rs") for block in IMPL.findall(path.read_text(encoding="utf-8"))]
-    found = {name for block in blocks for name, rest in METHOD.findall(block) if not TAKES_CALLER.search(rest)}
+
+
+def method_problems():
+    counts, found = collections.Counter(), set()
+    for service, block in IMPL.findall(shipped(SOURCE)):
+        for visibility, name, signature in METHOD.findall(block):
+            counts[service] += 1
+            if service != "BackgroundService" and visibility == "pub " and not TAKES_CALLER.search(signature):
+                found.add(name)
+    for service, count in sorted(counts.items()):
+        if count > MAX_METHODS:
+            yield f"{service}: {count} methods; allowed: {MAX_METHODS}"
     listed = set(" ".join(WITHOUT_CALLER.values()).split())
     for name in sorted(found - listed):
-        yield f"Service::{name} takes no Caller: give it one, or move it to BackgroundService"
+        yield f"{name} takes no Caller: give it one, or move it to BackgroundService"
     for name in sorted(listed - found):
-        yield f"Service::{name} takes a Caller or is gone: remove it from {pathlib.Path(__file__).name}"
-    for path in sorted(ROOT.glob("coordinator/ports/*/src/**/*.rs")):
-        for name in sorted(set(re.findall(r"\b(?:BackgroundService|RaftRegistry)\b", path.read_text(encoding="utf-8")))):
-            yield f"{path.relative_to(ROOT)}: a port must not use {name}"
+        yield f"{name} takes a Caller or is gone: remove it from {pathlib.Path(__file__).name}"
+
+
+def port_problems():
+    for port in sorted(ROOT.glob("coordinator/ports/*/src")):
+        code = shipped(port)
+        for name in sorted(set(re.findall(r"\b(?:BackgroundService|RaftRegistry)\b", code))):
+            yield f"{port.relative_to(ROOT)}: a port must not use {name}"
+        for name in PORT_SERVICE.findall(code):
+            if not re.search(rf"\bservices(\(\))?\s*\.{name}\b", code):
+                yield f"{port.relative_to(ROOT)}: does not use `{name}`: remove it from its Services"
 
 
 def main():
-    found = list(problems())
-    print("\n".join(found) or "the service is in order")
+    found = [*size_problems(), *method_problems(), *port_problems()]
+    print("\n".join(found) or "the services are in order")
     return 1 if found else 0
 
 

@@ -354,3 +354,18 @@ impl SessionService {
             .view(|registry| registry.session_state(id).cloned())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_who_choose_the_same_id_have_different_sessions() {
+        let uuid = "0b1f8a9c-6f5e-4d1c-9a57-2f6f2f0d4c11";
+        let id = |user: &str| client_session_id(&user.parse().unwrap(), uuid).unwrap();
+        assert_eq!(id("ann").as_str(), format!("{uuid}@ann"));
+        let (one, other) = ("a".repeat(127) + "1", "a".repeat(127) + "2");
+        assert_ne!(id(&one), id(&other));
+        assert_eq!(client_session_id(&"ann".parse().unwrap(), "1"), None);
+    }
+}
