@@ -54,7 +54,6 @@ pub use audit::{check_audit_file, describe_change};
 pub use auth::authentication::Credentials;
 pub use auth::authentication::{Purpose, bearer_token, name_and_password, password_as_token};
 pub use auth::grant_review::AskedGrant;
-pub use auth::jwt::Claims;
 pub use auth::proxies::Created;
 pub use auth::rights::{ALL, GrantFilter, GrantOutcome, ListedGrant, parse_grants};
 use auth::shares::Shares;
@@ -80,6 +79,7 @@ use error::rejection::refused;
 pub use error::{Limit, ServiceError};
 pub use libra_actors::panic_exit::exit_on_panic;
 pub use libra_api::{Allowed, FieldChanges, FieldError};
+pub use libra_identity::jwt::Claims;
 pub use libra_proto::types::PoolName;
 pub use libra_storage::history::StatementFilter;
 pub use options::ProcessInfo;
@@ -118,6 +118,7 @@ pub use libra_config::cluster_settings::SettingView;
 use clock::now_ms;
 use libra_config::Config;
 use libra_config::cluster_settings::EffectiveConfig;
+use libra_identity::jwt::Provider;
 use libra_proto::types::BatchId;
 use libra_storage::ResultStore;
 use libra_storage::live::LiveStatuses;
@@ -147,7 +148,7 @@ pub struct Core {
 /// Finds out who a caller is, and for whom the caller may act.
 pub struct AuthService {
     core: Arc<Core>,
-    provider: auth::jwt::Provider,
+    provider: Provider,
     passwords: auth::passwords::Passwords,
     proxy_lookups: auth::proxies::Lookups,
     recent_uses: users::RecentUses,
@@ -337,7 +338,7 @@ impl BackgroundService {
         });
         let auth = Arc::new(AuthService {
             core: core.clone(),
-            provider: auth::jwt::Provider::new(core.options.config.security.jwt.clone()),
+            provider: Provider::new(core.options.config.security.jwt.clone()),
             passwords: auth::passwords::Passwords::new(core.options.config.security.ldap.clone()),
             proxy_lookups: auth::proxies::Lookups::default(),
             recent_uses: users::RecentUses::default(),

@@ -11,12 +11,12 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use libra_config::Authentication;
+use libra_identity::jwt::{Claims, LEEWAY_SECONDS};
 use libra_proto::registry::{ExternalGroups, GroupSource, TokenRecord};
 use libra_proto::types::{BatchId, JobId, sorted_names};
 use libra_raft::registry::Registry;
 use tokio::time::{Instant, timeout};
 
-use crate::auth::jwt::{Claims, LEEWAY_SECONDS};
 use crate::auth::passwords::Login;
 use crate::auth::tokens::{
     BOOTSTRAP, READER, admins, hash, is_active, is_built_in_user, looks_like_token, parts,

@@ -1,11 +1,7 @@
 //! Who a caller is, and what the caller may do and hold.
 
 pub(crate) mod authentication;
-pub(crate) mod discovery;
 pub(crate) mod grant_review;
-pub(crate) mod jwk;
-pub(crate) mod jwt;
-mod ldap;
 pub(crate) mod passwords;
 pub(crate) mod proxies;
 pub(crate) mod rights;

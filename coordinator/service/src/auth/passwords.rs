@@ -12,12 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_config::Ldap;
+use libra_identity::ldap::{self, Answer, MAX_ANSWER_AGE};
 use libra_proto::types::UserName;
 use ring::hmac;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep_until};
 
-use crate::auth::ldap::{self, Answer, MAX_ANSWER_AGE};
 use crate::auth::tokens::{is_built_in_user, random_secret};
 use crate::{ErrorCode, ServiceError};
 
@@ -218,10 +218,13 @@ impl Passwords {
             Some(password),
             is_new.then_some(&self.new_logins),
         );
-        let answer = answer.await.inspect_err(|error| {
-            client.guesses = (guesses, guessed_at);
-            client.failure = Some((error.clone(), Instant::now()));
-        })?;
+        let answer = answer
+            .await
+            .map_err(ServiceError::from)
+            .inspect_err(|error| {
+                client.guesses = (guesses, guessed_at);
+                client.failure = Some((error.clone(), Instant::now()));
+            })?;
         let checked = Checked::after(before, hash, &answer);
         client.remember(checked);
         if let Answer::Groups(groups) = answer {
@@ -262,6 +265,16 @@ fn network(address: IpAddr) -> IpAddr {
 
 fn is_within(at: Option<Instant>, age: Duration) -> bool {
     at.is_some_and(|at| at.elapsed() < age)
+}
+
+impl From<ldap::NoAnswer> for ServiceError {
+    fn from(failure: ldap::NoAnswer) -> Self {
+        let code = match failure {
+            ldap::NoAnswer::TooManyGroups(_) => ErrorCode::Forbidden,
+            ldap::NoAnswer::Unavailable => ErrorCode::NoIdentityProvider,
+        };
+        Self::new(code, failure.to_string())
+    }
 }
 
 fn too_many(what: &str) -> ServiceError {

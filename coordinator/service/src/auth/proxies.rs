@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_config::{Proxy, ProxyHost};
+use libra_identity::ldap::{self, Answer};
 use libra_proto::registry::{ExternalGroups, GroupSource, UserRecord};
 use libra_proto::types::{BatchId, SessionId, UserName, sorted_names};
 use tokio::net::lookup_host;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::auth::ldap::{self, Answer};
 use crate::auth::tokens::{is_active, is_built_in_user};
 use crate::caller::forbidden;
 use crate::{AuthService, Caller, ErrorCode, Identity, Role, ServiceError};

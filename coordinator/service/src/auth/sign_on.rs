@@ -12,12 +12,12 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use http::header::CONTENT_TYPE;
 use libra_config::{Authentication, Login};
+use libra_identity::discovery::client;
+use libra_identity::jwt::LEEWAY_SECONDS;
 use libra_proto::registry::{GroupSource, RevokeToken, command};
 use libra_proto::types::UserName;
 use serde::Deserialize;
 
-use crate::auth::discovery::client;
-use crate::auth::jwt::LEEWAY_SECONDS;
 use crate::auth::tokens::{LOGIN_NAME, hash, is_built_in_user};
 use crate::{AuthService, Caller, ErrorCode, Identity, NewToken, ServiceError};
 

@@ -18,8 +18,8 @@ use serde_json::{Map, Value};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::auth::discovery::{Discovery, client, text_of};
-use crate::auth::jwk::PublicKeys;
+use crate::discovery::{Discovery, client, text_of};
+use crate::jwk::PublicKeys;
 
 /// Minimum time between two requests for the identity provider's keys.
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 /// longer accepted.
 const MAX_KEY_AGE: Duration = Duration::from_secs(300);
 /// Allowed difference between the clocks of provider and node, in seconds.
-pub(crate) const LEEWAY_SECONDS: u64 = 60;
+pub const LEEWAY_SECONDS: u64 = 60;
 
 /// User, groups and expiry of a credential.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,9 +39,9 @@ pub struct Claims {
 }
 
 /// Verifies the tokens of the identity provider, and caches the provider's keys.
-pub(crate) struct Provider {
+pub struct Provider {
     jwt: Jwt,
-    pub(crate) discovery: Discovery,
+    pub discovery: Discovery,
     cache: RwLock<KeyCache>,
     fetching: Mutex<()>,
     /// True once a warning about tokens without groups was logged.
@@ -56,7 +56,7 @@ struct KeyCache {
 }
 
 impl Provider {
-    pub(crate) fn new(jwt: Jwt) -> Self {
+    pub fn new(jwt: Jwt) -> Self {
         Self {
             discovery: Discovery::new(&jwt.issuer),
             jwt,
@@ -68,7 +68,7 @@ impl Provider {
 
     /// Returns the claims of a valid token. `None` if the token is not valid; the log has the reason. The expiry is
     /// not checked here. `resource` is a further audience.
-    pub(crate) async fn accept(&self, token: &str, resource: Option<&str>) -> Option<Claims> {
+    pub async fn accept(&self, token: &str, resource: Option<&str>) -> Option<Claims> {
         let audiences: Vec<&str> = resource
             .into_iter()
             .chain([self.jwt.audience.as_str()])
@@ -78,12 +78,7 @@ impl Provider {
 
     /// Returns the claims of the ID token that the provider sends at the end of a login. `None` if the token is not
     /// valid, or belongs to another login; the log has the reason.
-    pub(crate) async fn accept_login(
-        &self,
-        token: &str,
-        client_id: &str,
-        nonce: &str,
-    ) -> Option<Claims> {
+    pub async fn accept_login(&self, token: &str, client_id: &str, nonce: &str) -> Option<Claims> {
         let claims = self.claims(token, &[client_id]).await?;
         let is_meant = |name, value| claims.get(name).and_then(Value::as_str) == Some(value);
         let is_for_us = !claims.contains_key("azp") || is_meant("azp", client_id);

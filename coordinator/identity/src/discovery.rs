@@ -15,16 +15,16 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The URLs of the identity provider, one for each kind of request.
 #[derive(Debug, Clone, Deserialize)]
-pub(crate) struct Endpoints {
+pub struct Endpoints {
     issuer: String,
-    pub(crate) authorization_endpoint: String,
-    pub(crate) token_endpoint: String,
-    pub(crate) jwks_uri: String,
+    pub authorization_endpoint: String,
+    pub token_endpoint: String,
+    pub jwks_uri: String,
 }
 
 /// Asks the identity provider `issuer` for its URLs, and caches them.
 #[derive(Debug)]
-pub(crate) struct Discovery {
+pub struct Discovery {
     issuer: String,
     cached: Mutex<Option<(Instant, Result<Endpoints, String>)>>,
 }
@@ -38,7 +38,7 @@ impl Discovery {
     }
 
     /// Returns the URLs of the identity provider. Concurrent callers share one request.
-    pub(crate) async fn endpoints(&self) -> Result<Endpoints, String> {
+    pub async fn endpoints(&self) -> Result<Endpoints, String> {
         let mut cached = self.cached.lock().await;
         if let Some((at, response)) = cached.as_ref() {
             let max_age = if response.is_ok() {
@@ -70,7 +70,7 @@ impl Discovery {
 }
 
 /// Returns an HTTP client for a request to `url`, which belongs to the identity provider.
-pub(crate) fn client(url: &str) -> Result<reqwest::Client, String> {
+pub fn client(url: &str) -> Result<reqwest::Client, String> {
     let client = libra_api::http_client(url).timeout(REQUEST_TIMEOUT).build();
     client.map_err(|error| error.to_string())
 }

@@ -17,10 +17,8 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{ErrorCode, ServiceError};
-
 /// After this time, the directory is asked again about a user.
-pub(super) const MAX_ANSWER_AGE: Duration = Duration::from_secs(60);
+pub const MAX_ANSWER_AGE: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Result codes of a bind that are about the user, not the directory. 49 is a wrong password. Some directories have the
 /// others for accounts that are locked or have no password.
@@ -32,7 +30,7 @@ const PAGE_SIZE: i32 = 500;
 type Failure = Box<dyn Error + Send + Sync>;
 
 /// What the directory says about a user.
-pub(super) enum Answer {
+pub enum Answer {
     /// The user exists, and the password is right if there was one. Sorted.
     Groups(Vec<String>),
     NoSuchUser,
@@ -40,16 +38,30 @@ pub(super) enum Answer {
     WrongPassword,
 }
 
+/// Why the directory has given no answer. The text is for the user.
+#[derive(Debug, thiserror::Error)]
+pub enum NoAnswer {
+    #[error(
+        "`{0}` is in more groups than the LDAP directory returns: raise its size limit for \
+         libra.security.ldap.bind-dn, or narrow group-filter"
+    )]
+    TooManyGroups(String),
+    #[error(
+        "the LDAP directory is not available, so passwords and groups cannot be checked: try again later"
+    )]
+    Unavailable,
+}
+
 /// Finds a user, checks the password if there is one, and reads the groups. `connections` limits the open connections.
 ///
 /// # Errors
 /// When the directory does not answer in time, or returns only a part of the groups.
-pub(super) async fn ask(
+pub async fn ask(
     config: &Ldap,
     user: &str,
     password: Option<&str>,
     connections: Option<&Semaphore>,
-) -> Result<Answer, ServiceError> {
+) -> Result<Answer, NoAnswer> {
     let answer = timeout(TIMEOUT, async {
         let _permit = match connections {
             Some(connections) => connections.acquire().await.ok(),
@@ -64,15 +76,10 @@ pub(super) async fn ask(
     };
     if matches!(error.downcast_ref(), Some(LdapError::LdapResult { result }) if result.rc == SIZE_LIMIT_EXCEEDED)
     {
-        let message = format!(
-            "`{user}` is in more groups than the LDAP directory returns: raise its size limit for \
-             libra.security.ldap.bind-dn, or narrow group-filter"
-        );
-        return Err(ServiceError::new(ErrorCode::Forbidden, message));
+        return Err(NoAnswer::TooManyGroups(user.to_owned()));
     }
     tracing::warn!(%error, "cannot use the LDAP directory {}", config.url);
-    let message = "the LDAP directory is not available, so passwords and groups cannot be checked: try again later";
-    Err(ServiceError::new(ErrorCode::NoIdentityProvider, message))
+    Err(NoAnswer::Unavailable)
 }
 
 async fn ask_without_limits(

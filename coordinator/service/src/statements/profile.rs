@@ -3,14 +3,11 @@
 //! Libra's plug-in in Spark knows the plans. Spark forgets old ones, and all of them when it restarts. So each node
 //! keeps the profiles of long statements in its history.
 
-mod details;
-mod explain;
-mod plan;
-
 use std::time::Duration;
 
 use libra_actors::spark::{Client, ClientOptions};
 use libra_api::Profile;
+use libra_profile::{Report, explain};
 use libra_proto::registry::StatementRecord;
 use libra_proto::secrets;
 use libra_proto::types::{JobId, SessionId};
@@ -19,7 +16,6 @@ use libra_storage::history::{profile_of, run_time_ms};
 use tokio::time::sleep;
 
 use crate::{BackgroundService, Caller, ErrorCode, ServiceError, StatementService};
-use explain::{Report, explain};
 
 /// Minimum run time of a statement whose profile is kept, in milliseconds.
 const MIN_RUN_MS: u64 = 1_000;
@@ -92,7 +88,7 @@ impl StatementService {
             unknown("Spark does not answer")
         })?;
         let report: Report = report.ok_or_else(|| unknown("Spark has no plug-in of Libra"))?;
-        if report.plans.is_empty() {
+        if !report.has_plan() {
             return Err(unknown(forgotten));
         }
         let time_ms = run_time_ms(statement, self.core.now_ms());

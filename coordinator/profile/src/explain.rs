@@ -22,17 +22,24 @@ const MIN_MATCHES: u64 = 1_000_000;
 
 /// What Libra's plug-in in Spark reports about a statement.
 #[derive(Debug, Deserialize)]
-pub(super) struct Report {
-    pub(super) plans: Vec<Vec<Operator>>,
+pub struct Report {
+    plans: Vec<Vec<Operator>>,
     stages: Vec<SparkStage>,
     /// How long all its tasks have waited for cores.
     #[serde(rename = "coreWaitMs")]
     core_wait_ms: u64,
 }
 
+impl Report {
+    /// Whether Spark knows a plan of the statement.
+    pub fn has_plan(&self) -> bool {
+        !self.plans.is_empty()
+    }
+}
+
 /// Explains where a statement spends its time. `time_ms` is how long the statement has run. `text` is the
 /// statement without its secrets.
-pub(super) fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile {
+pub fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile {
     let Report {
         mut plans,
         mut stages,

@@ -1,0 +1,8 @@
+//! Clients of identity providers: OpenID Connect and LDAP.
+//!
+//! **Invariant:** this crate only reports what a provider says about a user. `libra-service` decides what the user may do.
+
+pub mod discovery;
+mod jwk;
+pub mod jwt;
+pub mod ldap;

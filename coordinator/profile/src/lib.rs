@@ -1,0 +1,9 @@
+//! Explains where a statement spends its time, from the plans and stages that Libra's plug-in in Spark reports.
+//!
+//! **Invariant:** PURE. No runtime, no clock.
+
+mod details;
+mod explain;
+mod plan;
+
+pub use explain::{Report, explain};
