@@ -1,6 +1,7 @@
 """Alice and Bob take turns with pipelines, streams and failing writes on Delta and Iceberg. Bob is hostile."""
 
 from functools import cache
+from itertools import product
 from pathlib import Path
 
 from common import DENIED, SCHEMA, admin, equal, rest, run_cases, session
@@ -60,6 +61,16 @@ def pipelines_run_as_their_user(using):
             equal(SQL[user](f"SELECT * FROM {schema(user, using)}.{table}"), [(1, user)], table)
 
 
+def iceberg_takes_the_properties_of_a_new_table_only_at_its_creation():
+    """`NewTableOwners.java` relies on this."""
+    table = f"{schema('alice', 'iceberg')}.mv"
+    fails(lambda: SQL["alice"](f"ALTER TABLE {table} SET TBLPROPERTIES ('note' = 'x', 'current-snapshot-id' = 'none')"), "none")
+    assert "note" not in dict(SQL["alice"](f"SHOW TBLPROPERTIES {table}"))
+    # The table exists now, so a second run must not pass that property.
+    run_pipeline("alice", "iceberg", "CREATE MATERIALIZED VIEW mv USING iceberg AS SELECT 2 AS id, 'x' AS who")
+    equal(SQL["alice"](f"SELECT id FROM {table}"), [(2,)])
+
+
 def start_stream(user, using, source, target, name):
     rows = spark(user).readStream.table(source).selectExpr("id", "current_user() AS who")
     writer = rows.writeStream.format(using).option("checkpointLocation", f"{folder(user, using)}/{name}")
@@ -95,4 +106,4 @@ def failed_writes_have_written_nothing(using):
 for using in CATALOGS:
     create_sources(using)
 CASES = (pipelines_run_as_their_user, streams_run_as_their_user, failed_writes_have_written_nothing)
-run_cases((case, using) for case in CASES for using in CATALOGS)
+run_cases([*product(CASES, CATALOGS), (iceberg_takes_the_properties_of_a_new_table_only_at_its_creation,)])

@@ -88,6 +88,7 @@ public final class PipelineRuns {
       DataflowGraph graph = super.toDataflowGraph();
       new PipelineRights(holder.session()).check(graph, command);
       if (!command.getDry()) {
+        graph = NewTableOwners.addTo(graph, holder.session());
         VisibleChanges.noteScript();
         VisibleChanges.beginChange();
         stopWithThisThread(context, holder, command.getDataflowGraphId(), graph);
