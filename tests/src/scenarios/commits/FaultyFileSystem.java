@@ -32,6 +32,12 @@ public final class FaultyFileSystem extends org.apache.hadoop.fs.LocalFileSystem
     return Faults.step(this, "status", path, () -> super.getFileStatus(path));
   }
 
+  /** s3a answers this without {@link #getFileStatus}. */
+  @Override
+  public boolean exists(Path path) throws IOException {
+    return Faults.step(this, "status", path, () -> super.exists(path));
+  }
+
   @Override
   public FSDataOutputStream create(
       Path path,
