@@ -64,7 +64,7 @@ def pipelines_run_as_their_user(using):
 def iceberg_takes_the_properties_of_a_new_table_only_at_its_creation():
     """`NewTableOwners.java` relies on this."""
     table = f"{schema('alice', 'iceberg')}.mv"
-    fails(lambda: SQL["alice"](f"ALTER TABLE {table} SET TBLPROPERTIES ('note' = 'x', 'current-snapshot-id' = 'none')"), "none")
+    fails(lambda: SQL["alice"](f"ALTER TABLE {table} SET TBLPROPERTIES ('note' = 'x', 'identifier-fields' = '[]')"), "reserved")
     assert "note" not in dict(SQL["alice"](f"SHOW TBLPROPERTIES {table}"))
     # The table exists now, so a second run must not pass that property.
     run_pipeline("alice", "iceberg", "CREATE MATERIALIZED VIEW mv USING iceberg AS SELECT 2 AS id, 'x' AS who")

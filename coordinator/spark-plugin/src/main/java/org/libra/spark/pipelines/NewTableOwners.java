@@ -21,10 +21,11 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 final class NewTableOwners {
   /**
-   * Iceberg drops this property when it creates a table, and refuses it when it alters one. So the
-   * run fails if another user creates the table first, and does not take that table over.
+   * Iceberg gives this property no meaning when it creates a table, and refuses it when it alters
+   * one. So the run fails if another user creates the table first, and does not take that table
+   * over.
    */
-  private static final Map<String, String> ONLY_IF_NEW = Map.of("current-snapshot-id", "none");
+  private static final Map<String, String> ONLY_IF_NEW = Map.of("identifier-fields", "[]");
 
   private NewTableOwners() {}
 
@@ -53,10 +54,6 @@ final class NewTableOwners {
 
   private static Table withOwner(Table table, String user) {
     Map<String, String> properties = new HashMap<>(CollectionConverters.asJava(table.properties()));
-    // Iceberg ignores the case of that key, and uses only one of its spellings.
-    properties
-        .keySet()
-        .removeIf(key -> ONLY_IF_NEW.keySet().stream().anyMatch(key::equalsIgnoreCase));
     properties.putAll(ONLY_IF_NEW);
     properties.putIfAbsent(TableCatalog.PROP_OWNER, user);
     var immutable = scala.collection.immutable.Map.from(CollectionConverters.asScala(properties));
