@@ -20,9 +20,13 @@ def three_partitions(libra, name):
     return table
 
 
-def number_of_first_change(steps):
-    """The number of the first request to the metastore that changes it."""
-    return [step.is_change for step in steps if step.service == "metastore"].index(True)
+def at_first_change(steps):
+    """A condition for a fault. A number would be less exact, because Libra's health checks call the metastore too."""
+    return steps[-1].is_change
+
+
+def after_first_change(steps):
+    return any(step.is_change for step in steps[:-1])
 
 
 def each_kind_of_statement_says_what_it_has_written(libra, *_):
@@ -84,9 +88,7 @@ def other_ports_say_it_in_the_message(libra, *_):
 
 def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(libra, faults, _):
     table = three_partitions(libra, "dying")
-    faults.arm(None)
-    libra.rows(f"INSERT INTO {table} VALUES (4, 1), (4, 4)")
-    faults.arm(Fault("metastore", number_of_first_change(faults.steps), "before", True))
+    faults.arm(Fault("metastore", at_first_change, "before", True))
     end = libra.sql(f"INSERT INTO {table} VALUES (5, 1), (5, 5)")
     faults.arm(None)
     expect(end, "unknown", "LIBRA_OUTCOME_UNKNOWN")
@@ -116,9 +118,7 @@ def ddl_has_written_nothing_while_the_metastore_is_down(libra, faults, _):
 def a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome(libra, faults, _):
     """Hive's client repeats a request whose response is lost, and Spark then reports that the schema already exists."""
     libra.rows("SHOW SCHEMAS")
-    faults.arm(None)
-    libra.rows("CREATE SCHEMA answered")
-    faults.arm(Fault("metastore", number_of_first_change(faults.steps), "after", False))
+    faults.arm(Fault("metastore", at_first_change, "after", False))
     expect(libra.sql("CREATE SCHEMA unanswered"), "unknown", "LIBRA_OUTCOME_UNKNOWN")
     assert libra.rows("SHOW SCHEMAS LIKE 'unanswered'") == [["unanswered"]]
 
@@ -131,19 +131,35 @@ def hives_writer_is_judged_by_a_partition_outside_of_the_table(libra, faults, hd
         f"ALTER TABLE {table} ADD PARTITION (p = 'a:b', q = 'c d') LOCATION '{hdfs.url}/elsewhere'",
         insert,
     )
-    faults.arm(None)
-    libra.rows(insert)
-    move = next(n for n, step in enumerate(faults.steps) if step.is_change)
-    calls_before_move = sum(step.service == "metastore" for step in faults.steps[:move])
-    # The metastore fails at one request after the other, until the file has moved.
-    for number in itertools.count(calls_before_move - 3):
-        faults.arm(Fault("metastore", number, "before", True))
+    for fault, written, rows in [
+        (Fault("files", at_first_change, "before", False), "no", 1),
+        (Fault("metastore", after_first_change, "before", True), "unknown", 2),
+    ]:
+        faults.arm(fault)
         end = libra.sql(insert)
         faults.arm(None)
-        has_moved = len(libra.rows(f"SELECT * FROM {table}")) > 2
-        assert end.written == ("unknown" if has_moved else "no"), (has_moved, end)
-        if has_moved:
-            return
+        assert (end.written, len(libra.rows(f"SELECT * FROM {table}"))) == (written, rows), (fault, end)
+
+
+def hives_overwrite_does_not_succeed_with_old_rows(libra, faults, _):
+    """Each listing of the table's folder fails once. Hive ignores the failure of the one that finds the old files."""
+    table = "hdfs_tables.stale"
+    libra.rows(f"CREATE TABLE {table} (id INT) STORED AS textfile", f"INSERT INTO {table} VALUES (0)")
+    errors = ""
+    for number in itertools.count(1):
+
+        def at_listing(steps):
+            return sum(step.name == "list" and step.paths[0].endswith("/stale") for step in steps) == number
+
+        faults.arm(Fault("files", at_listing, "before", False))
+        end, was_hit = libra.sql(f"INSERT OVERWRITE {table} VALUES ({number})"), faults.failed
+        faults.arm(None)
+        rows = libra.rows(f"SELECT * FROM {table}")
+        assert {"yes": rows == [[number]], "no": [number] not in rows, "unknown": True}[end.written], (end, rows)
+        errors += end.error
+        if not was_hit:
+            break
+    assert "could not delete the old files" in errors, errors
 
 
 def an_overwrite_that_hdfs_refuses_keeps_all_rows(libra, _, hdfs):
@@ -197,6 +213,7 @@ ALL = [
     ddl_has_written_nothing_while_the_metastore_is_down,
     a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome,
     hives_writer_is_judged_by_a_partition_outside_of_the_table,
+    hives_overwrite_does_not_succeed_with_old_rows,
     an_overwrite_that_hdfs_refuses_keeps_all_rows,
     new_partitions_get_the_mode_of_the_umask,
     a_name_quota_leaves_no_folders,

@@ -6,6 +6,7 @@ import select
 import socket
 import socketserver
 import threading
+from collections.abc import Callable
 
 # A request in Thrift's binary protocol begins with these bytes. The length of the method's name and the name follow.
 THRIFT_CALL = b"\x80\x01\x00\x01"
@@ -30,10 +31,11 @@ class Step:
 
 @dataclasses.dataclass(frozen=True)
 class Fault:
-    """The call with this number fails `before` its effect, `after` it, or is `refused`. After a lasting fault, so do all later ones."""
+    """One call fails `before` its effect, `after` it, or is `refused`. After a lasting fault, so do all later ones."""
 
     service: str
-    number: int
+    # The number of the call among those to its service, or a condition on all steps up to this call.
+    at: int | Callable[[list[Step]], bool]
     kind: str
     lasts: bool
 
@@ -77,7 +79,7 @@ class Faults:
                 return "before"
             number = sum(it.service == step.service for it in self.steps)
             self.steps.append(step)
-            if is_hit and not self.failed and number == fault.number:
+            if is_hit and not self.failed and (fault.at(self.steps) if callable(fault.at) else number == fault.at):
                 self.failed = step
                 return fault.kind
             return "none"

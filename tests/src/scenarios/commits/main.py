@@ -196,7 +196,7 @@ def main():
             series.urgent -= 1
             end, _, failed, wrong = series.run(fault)
             if failed:
-                hit.add((series.name, fault.service, fault.number))
+                hit.add((series.name, fault.service, fault.at))
                 counts[f"faults of the {fault.service}, on {series.files.name}"] += 1
                 counts["faults that a write has survived" if end.has_succeeded else f"failures with `written: {end.written}`"] += 1
             line = f"{series.name}, {fault} at {failed}: {wrong or end.written}"

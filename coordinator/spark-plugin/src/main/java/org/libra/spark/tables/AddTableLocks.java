@@ -173,7 +173,9 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     addInsert((V1WriteCommand) insert, table, mayDelete, locked);
     var staticPartitions =
         CollectionConverters.asJava(((V1WriteCommand) insert).staticPartitions());
-    locked.writesWithHive(new HiveInsert(catalog().externalCatalog(), table, staticPartitions));
+    boolean overwrites = isSet(insert, "overwrite") && !isSet(insert, "ifPartitionNotExists");
+    locked.writesWithHive(
+        new HiveInsert(catalog().externalCatalog(), table, staticPartitions, overwrites));
     // Spark's native writer can also append to Parquet and ORC tables, and takes no partition
     // locks. For these formats, lock the whole table exclusively if files may be deleted.
     boolean hasOtherWriter =

@@ -2,6 +2,7 @@ package org.libra.spark.tables;
 
 import java.io.IOException;
 import java.nio.file.AccessDeniedException;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Locale;
@@ -13,29 +14,36 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.security.AccessControlException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
-import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalog;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Finds out whether a failed INSERT of Hive's writer has changed files.
+ * Finds out what an INSERT of Hive's writer has done to the files of its table.
  *
  * <p>That writer commits into a staging folder. Then Hive moves the files without a hook for the
- * plug-in. So this class lists the target folders before the move, and again after a failure. It
- * lists only the partitions that get rows.
+ * plug-in. So this class lists the target folders before the move, and again afterwards. It lists
+ * only the partitions that get rows.
  */
 final class HiveInsert {
   private final ExternalCatalog catalog;
   private final CatalogTable table;
   private final Map<String, String> staticPartitions = new HashMap<>();
-  private final Set<Path> targets = new HashSet<>();
+  private final boolean overwrites;
+
+  /** Each folder that Hive may write, with the values of its partition. */
+  private final Map<Path, Map<String, String>> targets = new HashMap<>();
 
   /** The path, size and time of each file in {@link #targets}; null until the rows are staged. */
   private volatile Set<String> filesBefore;
 
-  HiveInsert(ExternalCatalog catalog, CatalogTable table, Map<String, String> staticPartitions) {
+  HiveInsert(
+      ExternalCatalog catalog,
+      CatalogTable table,
+      Map<String, String> staticPartitions,
+      boolean overwrites) {
+    this.overwrites = overwrites;
     this.catalog = catalog;
     this.table = table;
     staticPartitions.forEach(
@@ -61,6 +69,27 @@ final class HiveInsert {
       return filesBefore != null && filesBefore.equals(targetFiles(conf));
     } catch (IOException | RuntimeException unavailable) {
       return false;
+    }
+  }
+
+  /**
+   * Throws if an OVERWRITE has left an old file in the table. Hive only logs an error while it
+   * deletes the old files, and reports success.
+   */
+  void checkOldFilesAreDeleted(Configuration conf) throws IOException {
+    if (!overwrites || filesBefore == null || filesBefore.isEmpty()) {
+      return;
+    }
+    for (Path folder : targets.keySet()) {
+      Set<String> files = new HashSet<>();
+      addFiles(folder.getFileSystem(conf), folder, files);
+      if (!Collections.disjoint(files, filesBefore)
+          && presentFolder(targets.get(folder)).contains(folder)) {
+        throw new IOException(
+            "Hive's writer could not delete the old files in "
+                + folder
+                + ", so the table has old and new rows. Repeat the OVERWRITE");
+      }
     }
   }
 
@@ -91,18 +120,24 @@ final class HiveInsert {
           new Path(
               folder, ExternalCatalogUtils.getPartitionPathString(name, partition.get(column)));
     }
-    targets.add(folder);
-    if (!partition.isEmpty()) {
-      var spec = scala.collection.immutable.Map.from(CollectionConverters.asScala(partition));
-      Option<CatalogTablePartition> present =
-          catalog.getPartitionOption(table.database(), table.identifier().table(), spec);
-      present.foreach(it -> targets.add(new Path(it.location())));
+    targets.put(folder, partition);
+    presentFolder(partition).foreach(it -> targets.put(it, partition));
+  }
+
+  /** Returns the folder that queries read; none if the partition does not exist. */
+  private Option<Path> presentFolder(Map<String, String> partition) {
+    if (partition.isEmpty()) {
+      return Option.apply(new Path(table.location()));
     }
+    var spec = scala.collection.immutable.Map.from(CollectionConverters.asScala(partition));
+    return catalog
+        .getPartitionOption(table.database(), table.identifier().table(), spec)
+        .map(it -> new Path(it.location()));
   }
 
   private Set<String> targetFiles(Configuration conf) throws IOException {
     Set<String> files = new HashSet<>();
-    for (Path target : targets) {
+    for (Path target : targets.keySet()) {
       addFiles(target.getFileSystem(conf), target, files);
     }
     return files;

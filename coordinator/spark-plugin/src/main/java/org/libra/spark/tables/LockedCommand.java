@@ -278,6 +278,9 @@ public final class LockedCommand implements ExternalCommandRunner {
       }
       throw error;
     }
+    if (hiveInsert != null) {
+      hiveInsert.checkOldFilesAreDeleted(conf);
+    }
   }
 
   /**
