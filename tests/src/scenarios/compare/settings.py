@@ -13,7 +13,7 @@ SPARK_CLASSES = {
     "spark-hive_*": "org/apache/spark/sql/hive/HiveUtils$.class",
 }
 ABOUT_WRITING = re.compile(
-    r"spark\.sql\.(?!streaming|avro|sources\.v2|hive\.(metastore\.|thriftServer|version)|legacy\.avro)"
+    r"spark\.sql\.(?!streaming|avro|execution\.arrow|sources\.v2|hive\.(metastore\.|thriftServer|version)|legacy\.avro)"
     r"((hive|sources|files|statistics)\.|.*(Write|write|ommit|CTAS|Location|Table(By|Us)|PartitionSpec|[pP]athOption"
     r"|compression\.codec|OutputSchema|OutputFile|orc\.impl|caseSensitive|storeAssignment|truncate|adaptive\.enabled))"
 )

@@ -22,6 +22,9 @@ async fn submit_and_wait(api: &Api, body: Value) -> Result<Statement> {
 async fn real_guide_three_terminals_answer_rightly_in_their_pools() -> Result<()> {
     let (_spark, libra) = start_coordinator().await?;
     let api = &libra.api;
+    // The tests' Spark has no optimizing compiler. There, ANSI's overflow checks of a billion rows take minutes.
+    let no_checks = Submit::sql("SET spark.sql.ansi.enabled = false");
+    assert_succeeded(&api.run("default", &no_checks, TIME_LIMIT).await?);
     let cases = [
         (
             "SELECT COUNT(*) FROM range(1000000000)",

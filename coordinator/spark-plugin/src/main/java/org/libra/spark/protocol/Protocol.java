@@ -1,6 +1,5 @@
 package org.libra.spark.protocol;
 
-
 /**
  * The version, keys and headers of the protocol between coordinators and this plug-in. {@code
  * proto/plugin} in Libra's repository describes each call, and has an example of each message.
