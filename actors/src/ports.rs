@@ -254,7 +254,7 @@ pub struct StoredProgress {
 }
 
 /// One part of a result, from a response of Spark.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum ResultPart {
     /// The schema: an encoded `spark.connect.DataType`.
     Schema(Bytes),

@@ -6,11 +6,12 @@
 use std::future::Future;
 use std::pin::pin;
 
-use bytes::Bytes;
 use libra_proto::spark::execute_plan_response::{ArrowBatch, ExecutionProgress, ResponseType};
 use libra_proto::spark::{DataType, ExecutePlanResponse};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status, Streaming};
+
+use crate::ports::ResultPart;
 
 use super::error::{SparkError, SparkErrorKind};
 use super::poison::is_poisoned;
@@ -35,28 +36,7 @@ pub struct Response {
 /// Content of a response.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Body {
-    /// The schema of the result: an encoded `spark.connect.DataType`.
-    Schema(Bytes),
-    Batch {
-        rows: u64,
-        /// Position of the batch's first row within the whole result, from 0. `None` if Spark does not send it.
-        start_offset: Option<u64>,
-        /// A complete Arrow IPC stream.
-        data: Bytes,
-    },
-    /// A piece of a batch that is too large for one response.
-    Chunk {
-        /// Rows in the whole batch.
-        rows: u64,
-        /// Position of the batch's first row within the whole result, from 0. `None` if Spark does not send it.
-        start_offset: Option<u64>,
-        /// Index of the piece in the batch, from 0.
-        index: u64,
-        /// Whether this is the last piece of the batch.
-        last: bool,
-        /// The piece. All pieces, joined in order, are the batch.
-        data: Bytes,
-    },
+    Result(ResultPart),
     /// Progress of the operation.
     Progress {
         /// Tasks that are done, in all stages known so far.
@@ -64,8 +44,6 @@ pub enum Body {
         /// Tasks in all stages known so far.
         total_tasks: u64,
     },
-    /// The operation has succeeded, and its result is complete.
-    Complete,
     Other,
 }
 
@@ -105,7 +83,7 @@ impl ResponseStream {
         }
     }
 
-    /// The next response; `None` when the stream has ended. If no [`Body::Complete`] came before, the operation
+    /// The next response; `None` when the stream has ended. If no [`ResultPart::Complete`] came before, the operation
     /// continues: Spark ends every stream after a while (2 minutes, or 1 GB). Attach again after the last
     /// response to continue.
     ///
@@ -161,7 +139,7 @@ impl ResponseStream {
         match self.whole_after.take() {
             Some(response_id) if error.is_cancel() => Ok(Some(Response {
                 response_id,
-                body: Body::Complete,
+                body: Body::Result(ResultPart::Complete),
             })),
             _ => Err(error),
         }
@@ -194,7 +172,7 @@ impl ResponseStream {
         self.ended = [Some(&first), second.as_ref()]
             .into_iter()
             .flatten()
-            .any(|response| response.body == Body::Complete);
+            .any(|response| response.body == Body::Result(ResultPart::Complete));
         self.pending = second;
         Ok(first)
     }
@@ -203,7 +181,7 @@ impl ResponseStream {
     /// returns the poison's result, which must never be taken for the statement's result. Also returns an error if the
     /// schema is nested too deeply for the reader of stored results.
     fn check_schema(&mut self, response: &Response) -> Result<(), SparkError> {
-        let Body::Schema(schema) = &response.body else {
+        let Body::Result(ResultPart::Schema(schema)) = &response.body else {
             return Ok(());
         };
         let error = if is_poisoned(&self.operation_id, schema) {
@@ -295,12 +273,13 @@ fn bodies(response: ExecutePlanResponse) -> Result<(Response, Option<Response>),
         response_id: response_id.clone(),
         body,
     };
-    let schema = (!response.schema.is_empty()).then_some(Body::Schema(response.schema));
+    let schema =
+        (!response.schema.is_empty()).then_some(Body::Result(ResultPart::Schema(response.schema)));
     let other = match response.response_type {
         None => None,
-        Some(ResponseType::ArrowBatch(batch)) => Some(rows(batch)?),
+        Some(ResponseType::ArrowBatch(batch)) => Some(Body::Result(rows(batch)?)),
         Some(ResponseType::ExecutionProgress(progress)) => Some(tasks(&progress)),
-        Some(ResponseType::ResultComplete(_)) => Some(Body::Complete),
+        Some(ResponseType::ResultComplete(_)) => Some(Body::Result(ResultPart::Complete)),
         Some(
             ResponseType::SqlCommandResult(_)
             | ResponseType::WriteStreamOperationStartResult(_)
@@ -313,7 +292,7 @@ fn bodies(response: ExecutePlanResponse) -> Result<(Response, Option<Response>),
     })
 }
 
-fn rows(batch: ArrowBatch) -> Result<Body, &'static str> {
+fn rows(batch: ArrowBatch) -> Result<ResultPart, &'static str> {
     let start_offset = batch.start_offset.map(u64::try_from).transpose();
     let (Ok(rows), Ok(start_offset)) = (u64::try_from(batch.row_count), start_offset) else {
         return Err("with a negative number of rows");
@@ -321,7 +300,7 @@ fn rows(batch: ArrowBatch) -> Result<Body, &'static str> {
     let data = batch.data;
     let chunks = batch.num_chunks_in_batch.unwrap_or(1);
     if chunks <= 1 {
-        return Ok(Body::Batch {
+        return Ok(ResultPart::Batch {
             rows,
             start_offset,
             data,
@@ -329,7 +308,7 @@ fn rows(batch: ArrowBatch) -> Result<Body, &'static str> {
     }
     let index = batch.chunk_index.filter(|index| *index < chunks);
     let index = index.and_then(|index| u64::try_from(index).ok());
-    Ok(Body::Chunk {
+    Ok(ResultPart::Chunk {
         rows,
         start_offset,
         index: index.ok_or("with a piece of a batch that has no place in it")?,

@@ -1,3 +1,4 @@
+use bytes::Bytes;
 use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::Kind;
 use libra_proto::spark::execute_plan_response::execution_progress::StageInfo;
@@ -41,11 +42,13 @@ fn read(response: ExecutePlanResponse) -> Result<Vec<Body>, &'static str> {
 
 #[test]
 fn one_wire_response_is_one_or_two() {
-    let schema = || Body::Schema(SCHEMA);
-    let rows = || Body::Batch {
-        rows: 2,
-        start_offset: Some(4),
-        data: Bytes::from_static(b"arrow"),
+    let schema = || Body::Result(ResultPart::Schema(SCHEMA));
+    let rows = || {
+        Body::Result(ResultPart::Batch {
+            rows: 2,
+            start_offset: Some(4),
+            data: Bytes::from_static(b"arrow"),
+        })
     };
     let arrow = || Some(ResponseType::ArrowBatch(batch(2, Some(4), None)));
     let complete = || Some(ResponseType::ResultComplete(ResultComplete {}));
@@ -54,7 +57,10 @@ fn one_wire_response_is_one_or_two() {
         (wire(true, None), vec![schema()]),
         (wire(false, arrow()), vec![rows()]),
         (wire(true, arrow()), vec![schema(), rows()]),
-        (wire(true, complete()), vec![schema(), Body::Complete]),
+        (
+            wire(true, complete()),
+            vec![schema(), Body::Result(ResultPart::Complete)],
+        ),
         (wire(false, command()), vec![Body::Other]),
         (wire(false, None), vec![Body::Other]),
     ] {
@@ -116,13 +122,13 @@ fn a_large_batch_comes_in_pieces() {
             chunk_index: Some(at),
             ..batch(7, Some(4), Some(3))
         };
-        let expected = Body::Chunk {
+        let expected = Body::Result(ResultPart::Chunk {
             rows: 7,
             start_offset: Some(4),
             index: at.cast_unsigned(),
             last,
             data: Bytes::from_static(b"arrow"),
-        };
+        });
         let read = read(wire(false, Some(ResponseType::ArrowBatch(piece))));
         assert_eq!(read.unwrap(), [expected]);
     }

@@ -5,6 +5,7 @@ use libra_proto::registry::{ReportReuse, ReuseReport, command};
 use super::runner::{Outcome, Runner};
 use crate::failpoint;
 use crate::lease::Owner;
+use crate::ports::ResultPart;
 use crate::spark::poison::is_skipped;
 use crate::spark::{Body, Response};
 
@@ -12,7 +13,7 @@ impl Runner {
     /// Whether the response says that the plug-in has skipped the query. It is never stored, so the next owner gets it too.
     pub(super) fn is_skip(&self, response: &Response) -> bool {
         self.statement.may_be_skipped()
-            && matches!(&response.body, Body::Schema(schema) if is_skipped(&self.statement.operation_id, schema))
+            && matches!(&response.body, Body::Result(ResultPart::Schema(schema)) if is_skipped(&self.statement.operation_id, schema))
     }
 
     /// Commits that the query was skipped, and releases its operation.

@@ -423,7 +423,10 @@ impl Runner {
                 while let Ok(Some(_)) = stream.next().await {}
                 return Event::Skipped;
             }
-            answered |= matches!(response.body, Body::Schema(_) | Body::Batch { .. });
+            answered |= matches!(
+                response.body,
+                Body::Result(ResultPart::Schema(_) | ResultPart::Batch { .. })
+            );
             if let Some(event) = self.store(response, writer).await {
                 return event;
             }
@@ -461,30 +464,7 @@ impl Runner {
     /// Stores one response. Returns an event if the runner must stop reading responses.
     async fn store(&self, response: Response, writer: &mut dyn ResultWriter) -> Option<Event> {
         let part = match response.body {
-            Body::Schema(schema) => ResultPart::Schema(schema),
-            Body::Batch {
-                rows,
-                start_offset,
-                data,
-            } => ResultPart::Batch {
-                rows,
-                start_offset,
-                data,
-            },
-            Body::Chunk {
-                rows,
-                start_offset,
-                index,
-                last,
-                data,
-            } => ResultPart::Chunk {
-                rows,
-                start_offset,
-                index,
-                last,
-                data,
-            },
-            Body::Complete => ResultPart::Complete,
+            Body::Result(part) => part,
             Body::Progress {
                 completed_tasks,
                 total_tasks,

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::lease::{Fence, Owner};
-use crate::ports::Proposed;
+use crate::ports::{Proposed, ResultPart};
 use crate::spark::{Body, OperationState, SparkError, SparkErrorKind, SparkSession, StreamState};
 
 use super::cleanup::{Cleaned, end_operation};
@@ -168,9 +168,13 @@ impl Watcher {
         loop {
             match responses.next().await {
                 Ok(Some(response)) => match response.body {
-                    Body::Complete => return Some((StatementState::Succeeded, None)),
-                    Body::Batch { data, .. } | Body::Chunk { data, .. } => bytes += data.len(),
-                    Body::Schema(_) | Body::Progress { .. } | Body::Other => {}
+                    Body::Result(ResultPart::Complete) => {
+                        return Some((StatementState::Succeeded, None));
+                    }
+                    Body::Result(
+                        ResultPart::Batch { data, .. } | ResultPart::Chunk { data, .. },
+                    ) => bytes += data.len(),
+                    Body::Result(ResultPart::Schema(_)) | Body::Progress { .. } | Body::Other => {}
                 },
                 Err(error) if error.is_of_statement() => {
                     return Some((StatementState::Failed, Some(*error.error)));

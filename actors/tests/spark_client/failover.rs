@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use libra_actors::ports::ResultPart;
 use libra_actors::spark::{Body, OperationState, Poisoned, SparkErrorKind};
 
 use super::support::{client, executions, id, open, read, run, sleeper, unique, wait_for};
@@ -224,6 +225,6 @@ async fn real_a_finished_stream_needs_no_reattach() {
     tokio::time::timeout(Duration::from_secs(30), reading)
         .await
         .unwrap();
-    assert_eq!(last, Some(Body::Complete));
+    assert_eq!(last, Some(Body::Result(ResultPart::Complete)));
     run(&spark, "SELECT 2").await.unwrap();
 }

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use libra_actors::ports::ResultPart;
 use libra_actors::spark::{Body, OperationState, SparkErrorKind};
 use libra_proto::spark::{DataType, data_type};
 use prost::Message as _;
@@ -14,24 +15,24 @@ async fn real_a_query_gives_schema_rows_and_an_end() {
     let (mut names, mut rows, mut complete) = (Vec::new(), 0, false);
     while let Some(response) = stream.next().await.unwrap() {
         match response.body {
-            Body::Schema(schema) => names = columns(&schema),
-            Body::Batch {
+            Body::Result(ResultPart::Schema(schema)) => names = columns(&schema),
+            Body::Result(ResultPart::Batch {
                 rows: n,
                 start_offset,
                 data,
-            } => {
+            }) => {
                 assert_eq!(start_offset, Some(rows));
                 assert!(!data.is_empty());
                 rows += n;
             }
-            Body::Complete => complete = true,
+            Body::Result(ResultPart::Complete) => complete = true,
             Body::Progress {
                 completed_tasks,
                 total_tasks,
             } => {
                 assert!(completed_tasks <= total_tasks);
             }
-            Body::Chunk { .. } | Body::Other => {}
+            Body::Result(ResultPart::Chunk { .. }) | Body::Other => {}
         }
     }
     assert_eq!(
@@ -89,10 +90,10 @@ async fn real_a_large_result_read_slowly_is_whole() {
     let (mut rows, mut bytes) = (0, 0);
     while let Some(response) = stream.next().await.unwrap() {
         let (of_batch, data) = match response.body {
-            Body::Batch { rows, data, .. } => (rows, data),
-            Body::Chunk {
+            Body::Result(ResultPart::Batch { rows, data, .. }) => (rows, data),
+            Body::Result(ResultPart::Chunk {
                 rows, last, data, ..
-            } => (if last { rows } else { 0 }, data),
+            }) => (if last { rows } else { 0 }, data),
             _ => continue,
         };
         rows += of_batch;
@@ -140,9 +141,11 @@ async fn real_dropping_next_loses_nothing() {
             Err(_) => drops += 1,
             Ok(None) => break,
             Ok(Some(response)) => match response.body {
-                Body::Batch { rows: n, .. } => rows += n,
-                Body::Complete => complete = true,
-                Body::Schema(_) | Body::Chunk { .. } | Body::Progress { .. } | Body::Other => {}
+                Body::Result(ResultPart::Batch { rows: n, .. }) => rows += n,
+                Body::Result(ResultPart::Complete) => complete = true,
+                Body::Result(ResultPart::Schema(_) | ResultPart::Chunk { .. })
+                | Body::Progress { .. }
+                | Body::Other => {}
             },
         }
     }

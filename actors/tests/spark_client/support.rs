@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use libra_actors::ports::ResultPart;
 use libra_actors::spark::{
     Body, Client, ClientOptions, Endpoint, ResponseStream, SparkError, SparkSession,
 };
@@ -72,13 +73,13 @@ pub(crate) async fn read(mut stream: ResponseStream) -> Result<Seen, SparkError>
     while let Some(response) = stream.next().await? {
         seen.ids.push(response.response_id);
         match response.body {
-            Body::Schema(_) => seen.schema = true,
-            Body::Batch { rows, data, .. } => {
+            Body::Result(ResultPart::Schema(_)) => seen.schema = true,
+            Body::Result(ResultPart::Batch { rows, data, .. }) => {
                 seen.rows += rows;
                 seen.batches.push(data.to_vec());
             }
-            Body::Complete => seen.complete = true,
-            Body::Chunk { .. } => panic!("a batch came in pieces"),
+            Body::Result(ResultPart::Complete) => seen.complete = true,
+            Body::Result(ResultPart::Chunk { .. }) => panic!("a batch came in pieces"),
             Body::Progress { .. } | Body::Other => {}
         }
     }

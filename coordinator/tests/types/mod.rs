@@ -100,30 +100,7 @@ impl Bench {
 
 fn part(body: Body) -> Option<ResultPart> {
     match body {
-        Body::Schema(schema) => Some(ResultPart::Schema(schema)),
-        Body::Batch {
-            rows,
-            start_offset,
-            data,
-        } => Some(ResultPart::Batch {
-            rows,
-            start_offset,
-            data,
-        }),
-        Body::Chunk {
-            rows,
-            start_offset,
-            index,
-            last,
-            data,
-        } => Some(ResultPart::Chunk {
-            rows,
-            start_offset,
-            index,
-            last,
-            data,
-        }),
-        Body::Complete => Some(ResultPart::Complete),
+        Body::Result(part) => Some(part),
         Body::Progress { .. } | Body::Other => None,
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
+use libra_actors::ports::ResultPart;
 use libra_actors::spark::{Body, Client, ClientOptions, Endpoint, SparkSession};
 use reqwest::Method;
 use reqwest::header::ACCEPT;
@@ -65,20 +66,22 @@ impl Direct {
                 Some(response) => {
                     last = response.response_id;
                     match response.body {
-                        Body::Batch { rows, data, .. } => {
+                        Body::Result(ResultPart::Batch { rows, data, .. }) => {
                             on_batch();
                             taken.rows += rows;
                             taken.bytes += data.len() as u64;
                         }
-                        Body::Chunk {
+                        Body::Result(ResultPart::Chunk {
                             rows, data, last, ..
-                        } => {
+                        }) => {
                             on_batch();
                             taken.rows += if last { rows } else { 0 };
                             taken.bytes += data.len() as u64;
                         }
-                        Body::Complete => break,
-                        Body::Schema(_) | Body::Progress { .. } | Body::Other => {}
+                        Body::Result(ResultPart::Complete) => break,
+                        Body::Result(ResultPart::Schema(_))
+                        | Body::Progress { .. }
+                        | Body::Other => {}
                     }
                 }
                 // Spark ends every stream after some time or 1 GB.
