@@ -19,6 +19,13 @@ use crate::statement::clean_up;
 use super::message::{Message, Opened, Proposal};
 use super::state::State;
 
+/// Maximum interval between keep-alive calls for an idle session.
+const MAX_KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(600);
+/// Interval at which the actor closes its connection to Spark if that is idle.
+const CHANNEL_CHECK_PERIOD: Duration = Duration::from_secs(60);
+/// How long a closing session waits for Spark to release it.
+const RELEASE_LIMIT: Duration = Duration::from_secs(5);
+
 /// Spawns a task that does `work` after `delay`, and sends the result to the actor as one message. All calls to
 /// Spark and all proposals of the actor start here. The fence is checked after the delay, because the lease may
 /// expire during the delay.
@@ -41,8 +48,7 @@ where
 
 /// Starts the actor's timers.
 pub(super) fn start(state: &mut State, to: &ActorRef<Message>) {
-    let period = state.options.channel_idle;
-    let task = tick(state, to, period, || Message::ChannelCheck);
+    let task = tick(state, to, CHANNEL_CHECK_PERIOD, || Message::ChannelCheck);
     track(state, task);
     pace_keep_alive(state, to);
 }
@@ -50,7 +56,7 @@ pub(super) fn start(state: &mut State, to: &ActorRef<Message>) {
 /// Sets the interval of keep-alive calls, which depends on Spark's session timeout.
 pub(super) fn pace_keep_alive(state: &mut State, to: &ActorRef<Message>) {
     let timeout_ms = state.incarnation.as_ref().map(|i| i.session_timeout_ms);
-    let period = keep_alive_period(state.options.keep_alive, timeout_ms.unwrap_or(0));
+    let period = keep_alive_period(MAX_KEEP_ALIVE_PERIOD, timeout_ms.unwrap_or(0));
     if state.keep_alive.as_ref().is_some_and(|(p, _)| *p == period) {
         return;
     }
@@ -213,15 +219,15 @@ pub(super) fn find_ui(state: &mut State, to: &ActorRef<Message>) {
     track(state, task);
 }
 
-/// Releases the Spark session. Waits at most `release_limit` for Spark's answer.
+/// Releases the Spark session. Waits at most [`RELEASE_LIMIT`] for Spark's answer.
 pub(super) fn release(state: &mut State, to: &ActorRef<Message>) {
     if std::mem::replace(&mut state.releasing, true) {
         return;
     }
-    let (spark, limit) = (state.spark(), state.options.release_limit);
+    let spark = state.spark();
     let task = spawn(state, to, Duration::ZERO, async move {
         if let Some(spark) = spark {
-            match timeout(limit, spark.release_session()).await {
+            match timeout(RELEASE_LIMIT, spark.release_session()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::warn!(%error, "cannot release the Spark session"),
                 Err(_) => tracing::warn!("timed out releasing the Spark session"),

@@ -17,6 +17,7 @@ use uuid::Uuid;
 use crate::failpoint;
 use crate::ports::{Proposed, SessionView};
 use crate::spark::{SparkError, SparkErrorKind};
+use crate::statement::machine::Limits;
 use crate::statement::{Cleaned, Outcome, Runner, Watcher, spans};
 
 use super::connection::{self, Conf};
@@ -274,7 +275,7 @@ fn run(me: &Me, state: &mut State, view: &SessionView, statement: Arc<StatementR
         remembers_operations: incarnation.remembers_operations,
         session_continues: view.session.keeps_state,
         intents: intents_seen,
-        limits: state.options.statement,
+        limits: Limits::default(),
         statement,
     };
     let me = me.clone();

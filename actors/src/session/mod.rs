@@ -12,7 +12,6 @@ mod conf;
 mod connection;
 mod handler;
 mod message;
-mod options;
 mod state;
 
 use std::sync::Arc;
@@ -28,7 +27,6 @@ use crate::statement::Ports;
 pub use begun::SentStatements;
 pub use conf::{DefaultConf, Plugin, Plugins};
 pub(crate) use message::Message;
-pub use options::Options;
 use state::State;
 
 /// Finds the Spark endpoint with this name. An error says why this node cannot use the endpoint. `None` means that the
@@ -46,7 +44,6 @@ pub(crate) struct Arguments {
     pub(crate) client: ClientOptions,
     pub(crate) conf: Arc<DefaultConf>,
     pub(crate) ports: Ports,
-    pub(crate) options: Options,
     /// Tracks all tasks of the actor. A replacement starts only after they have finished.
     pub(crate) tasks: Arc<TaskTracker>,
     /// Whether a [`Message::Reconcile`] is in the mailbox.

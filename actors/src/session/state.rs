@@ -18,7 +18,10 @@ use crate::statement::machine::Intents;
 
 use super::begun::SentStatements;
 use super::message::Proposal;
-use super::{Arguments, DefaultConf, FindEndpoint, Options};
+use super::{Arguments, DefaultConf, FindEndpoint};
+
+/// Maximum delay between two attempts to open the Spark session or to stop an old operation.
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The task of a running statement.
 pub(crate) struct Running {
@@ -39,7 +42,6 @@ pub(crate) struct State {
     pub(crate) conf: Arc<DefaultConf>,
     pub(crate) ports: Ports,
     pub(crate) fence: Fence,
-    pub(crate) options: Options,
     pub(crate) tasks: Arc<TaskTracker>,
     pub(crate) reconcile_pending: Arc<AtomicBool>,
     /// The current Spark session, as committed in the registry.
@@ -78,7 +80,6 @@ impl State {
             client,
             conf,
             ports,
-            options,
             tasks,
             reconcile_pending,
         } = arguments;
@@ -94,7 +95,6 @@ impl State {
             client: None,
             conf,
             ports,
-            options,
             tasks,
             reconcile_pending,
             incarnation: None,
@@ -186,20 +186,20 @@ impl State {
 
     /// Delay before the next call to Spark.
     pub(super) fn backoff(&self) -> Duration {
-        self.wait_after(self.failed_attempts)
+        Self::wait_after(self.failed_attempts)
     }
 
     /// Delay before the next proposal. Without this delay, the actor would repeat proposals continuously while
     /// the registry has no leader.
     pub(super) fn proposal_backoff(&self) -> Duration {
-        self.wait_after(self.unanswered)
+        Self::wait_after(self.unanswered)
     }
 
-    fn wait_after(&self, failures: u32) -> Duration {
+    fn wait_after(failures: u32) -> Duration {
         if failures == 0 {
             return Duration::ZERO;
         }
-        Duration::from_millis(100_u64 << failures.min(8)).min(self.options.max_backoff)
+        Duration::from_millis(100_u64 << failures.min(8)).min(MAX_BACKOFF)
     }
 }
 

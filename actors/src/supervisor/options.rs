@@ -17,8 +17,6 @@ pub struct NodeOptions {
     /// Options of the connections to Spark endpoints.
     pub client: ClientOptions,
     pub conf: session::DefaultConf,
-    /// Timeouts and limits of session actors.
-    pub session: session::Options,
     /// Rules for restarting crashed actors.
     pub restart: RestartPolicy,
     /// Lease configuration. `None` in a single-node cluster, which needs no leases. All nodes of a cluster must use

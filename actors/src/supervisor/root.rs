@@ -91,7 +91,6 @@ impl Actor for Root {
                 endpoints: options.endpoints,
                 client: options.client,
                 conf: Arc::new(options.conf),
-                session: options.session,
                 policy: options.restart,
                 trackers: sessions::Trackers::default(),
                 draining: None,

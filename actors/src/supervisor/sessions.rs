@@ -42,7 +42,6 @@ pub(super) struct Arguments {
     pub(super) endpoints: FindEndpoint,
     pub(super) client: ClientOptions,
     pub(super) conf: Arc<session::DefaultConf>,
-    pub(super) session: session::Options,
     pub(super) policy: RestartPolicy,
     pub(super) trackers: Trackers,
     /// The sessions that this node had when draining began. `None` if the node is not being drained.
@@ -240,7 +239,6 @@ async fn start(me: &Me, state: &mut State, id: &SessionId, view: &SessionView) {
         client: state.arguments.client,
         conf: Arc::clone(&state.arguments.conf),
         ports: state.arguments.ports.clone(),
-        options: state.arguments.session,
         tasks: Arc::clone(&tasks),
         reconcile_pending: Arc::clone(&reconcile_pending),
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_actors::lease;
-use libra_actors::session::{self, DefaultConf};
+use libra_actors::session::DefaultConf;
 use libra_actors::spark::{ClientOptions, Endpoint};
 use libra_actors::supervisor::{Node, NodeOptions, RestartPolicy};
 
@@ -60,7 +60,6 @@ pub(crate) fn options(registry: &Arc<FakeRegistry>, lease: Option<lease::Setup>)
         endpoints: Arc::new(|name| Err(format!("no token for {name}"))),
         client: ClientOptions::default(),
         conf: DefaultConf::default(),
-        session: session::Options::default(),
         restart: RestartPolicy {
             intensity: 5,
             period: Duration::from_secs(60),

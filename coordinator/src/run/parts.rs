@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use libra_actors::Dial;
-use libra_actors::session::{self, DefaultConf};
+use libra_actors::session::DefaultConf;
 use libra_actors::spark::{CallObserver, ClientOptions, Endpoint};
 use libra_actors::supervisor::{Node as Actors, NodeOptions, RestartPolicy};
 use libra_admin::AdminService;
@@ -189,7 +189,6 @@ impl Parts {
                 ..ClientOptions::default()
             },
             conf,
-            session: session::Options::default(),
             restart: RestartPolicy::default(),
             lease: options::lease(config, context, threads)?,
         })
