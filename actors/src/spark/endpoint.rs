@@ -82,12 +82,8 @@ impl Endpoint {
             ));
         }
         let (host, port) = host_and_port(authority).map_err(|(f, v, a)| refuse(f, v, a))?;
-        let parameters = Parameters::read(tail).map_err(|(f, v, a)| refuse(&f, &v, a))?;
-        let (use_ssl, fields) = parameters
-            .take_ssl(port)
-            .map_err(|(f, v, a)| refuse(&f, &v, a))?;
-        fields
-            .into_endpoint(host, port, use_ssl)
+        Parameters::read(tail)
+            .and_then(|parameters| parameters.into_endpoint(host, port))
             .map_err(|(f, v, a)| refuse(&f, &v, a))
     }
 
@@ -206,7 +202,7 @@ fn shown(text: &str) -> String {
     head.trim_end_matches('/').to_owned()
 }
 
-fn bracketed(host: &str) -> String {
+pub(super) fn bracketed(host: &str) -> String {
     if host.contains(':') {
         format!("[{host}]")
     } else {
@@ -272,8 +268,7 @@ impl Parameters {
         Ok(Self(parameters))
     }
 
-    /// Decides whether to use TLS. Returns the decision and the other parameters.
-    fn take_ssl(mut self, port: u16) -> Result<(bool, Self), Refused> {
+    fn into_endpoint(mut self, host: String, port: u16) -> Result<Endpoint, Refused> {
         let has_token = self.0.contains_key("token");
         let use_ssl = match self.0.remove("use_ssl").as_deref() {
             None => has_token && port == HTTPS_PORT,
@@ -281,15 +276,6 @@ impl Parameters {
             Some(text) if text.eq_ignore_ascii_case("false") => false,
             Some(text) => return Err(("use_ssl".into(), text.into(), "`true` or `false`")),
         };
-        Ok((use_ssl, self))
-    }
-
-    fn into_endpoint(
-        mut self,
-        host: String,
-        port: u16,
-        use_ssl: bool,
-    ) -> Result<Endpoint, Refused> {
         let mut take = |name: &str| self.0.remove(name);
         let user_id = take("user_id").unwrap_or_else(|| DEFAULT_USER_ID.to_owned());
         let user_agent = take("user_agent").unwrap_or_else(|| DEFAULT_USER_AGENT.to_owned());

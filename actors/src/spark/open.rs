@@ -91,8 +91,8 @@ impl Client {
         incarnation.session_timeout_ms =
             time_text::millis(setting(SESSION_TIMEOUT), "ms").unwrap_or(0);
         session.config_set(conf).await?;
-        if let Some(address) = ui::UiAddress::of(&settings) {
-            incarnation.silent_ui = address.authority();
+        if let Some(authority) = ui::authority(&settings) {
+            incarnation.silent_ui = authority;
             incarnation = with_ui(incarnation).await;
         }
         Ok(incarnation)

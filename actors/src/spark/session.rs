@@ -8,7 +8,7 @@ use libra_proto::registry::ReuseReport;
 use libra_proto::spark::get_status_request::OperationStatusRequest;
 use libra_proto::spark::get_status_response::operation_status::OperationState;
 use libra_proto::spark::interrupt_request::{Interrupt, InterruptType};
-use libra_proto::spark::release_execute_request::{Release, ReleaseAll, ReleaseUntil};
+use libra_proto::spark::release_execute_request::{Release, ReleaseAll};
 use libra_proto::spark::{
     CloneSessionRequest, FetchErrorDetailsRequest, GetStatusRequest, InterruptRequest,
     ReleaseExecuteRequest, ReleaseSessionRequest, UserContext,
@@ -46,43 +46,22 @@ const JOBS_LIMIT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 pub struct SparkSession {
     client: Client,
-    key: Arc<Key>,
+    incarnation: Arc<Incarnation>,
     client_type: Arc<str>,
-}
-
-/// The ids of the session and its driver.
-#[derive(Debug)]
-struct Key {
-    user_id: String,
-    session_id: String,
-    server_side_session_id: String,
-    ui_url: String,
-    app_id: String,
 }
 
 impl Client {
     /// The Spark session of `incarnation`, ready for calls. This sends nothing.
     pub fn session(&self, incarnation: &Incarnation) -> SparkSession {
-        SparkSession::new(self.clone(), incarnation)
+        SparkSession {
+            client: self.clone(),
+            incarnation: Arc::new(incarnation.clone()),
+            client_type: self.client_type().into(),
+        }
     }
 }
 
 impl SparkSession {
-    fn new(client: Client, incarnation: &Incarnation) -> Self {
-        let key = Key {
-            user_id: incarnation.spark_user_id.clone(),
-            session_id: incarnation.spark_session_id.clone(),
-            server_side_session_id: incarnation.server_side_session_id.clone(),
-            ui_url: incarnation.spark_ui_url.clone(),
-            app_id: incarnation.app_id.clone(),
-        };
-        Self {
-            client_type: client.client_type().into(),
-            client,
-            key: Arc::new(key),
-        }
-    }
-
     /// Adds this node and the session's epoch to `client_type`, the field of each request that names the client. So
     /// Spark's own records show which node has made a call for a session.
     pub fn with_owner(mut self, node: NodeId, epoch: Epoch) -> Self {
@@ -153,8 +132,8 @@ impl SparkSession {
 
     /// How the jobs of an ended operation have ended. `None` if Spark's web UI does not answer.
     pub async fn jobs(&self, operation_id: &str) -> Option<Jobs> {
-        let key = &self.key;
-        jobs::of_operation(&key.ui_url, &key.app_id, operation_id, JOBS_LIMIT).await
+        let (ui_url, app_id) = (&self.incarnation.spark_ui_url, &self.incarnation.app_id);
+        jobs::of_operation(ui_url, app_id, operation_id, JOBS_LIMIT).await
     }
 
     /// Removes an operation and all its responses from Spark. An operation that still runs is interrupted. It
@@ -163,24 +142,16 @@ impl SparkSession {
     /// # Errors
     /// When Spark gives no answer in time, or the session is closed.
     pub async fn release(&self, operation_id: &str) -> Result<(), SparkError> {
-        self.release_execute(operation_id, Release::ReleaseAll(ReleaseAll {}))
-            .await
-    }
-
-    /// Removes the responses of an operation from Spark, up to and including `response_id`.
-    ///
-    /// # Errors
-    /// When Spark gives no answer in time, or the session is gone.
-    pub async fn release_until(
-        &self,
-        operation_id: &str,
-        response_id: &str,
-    ) -> Result<(), SparkError> {
-        let until = ReleaseUntil {
-            response_id: response_id.to_owned(),
+        let message = ReleaseExecuteRequest {
+            session_id: self.session_id(),
+            client_observed_server_side_session_id: self.server_side_session_id(),
+            user_context: self.user_context(),
+            operation_id: operation_id.to_owned(),
+            client_type: self.client_type(),
+            release: Some(Release::ReleaseAll(ReleaseAll {})),
         };
-        self.release_execute(operation_id, Release::ReleaseUntil(until))
-            .await
+        let call = |mut rpc: Rpc, request| async move { rpc.release_execute(request).await };
+        self.unary("ReleaseExecute", message, call).await.map(drop)
     }
 
     /// The status of an operation. `None` if Spark does not support the request (before 4.2).
@@ -272,34 +243,21 @@ impl SparkSession {
     }
 
     pub(super) fn user_id(&self) -> &str {
-        &self.key.user_id
+        &self.incarnation.spark_user_id
     }
 
     pub(super) fn session_id(&self) -> String {
-        self.key.session_id.clone()
+        self.incarnation.spark_session_id.clone()
     }
 
     /// Whether a response comes from this session in this driver.
     pub(super) fn is_own(&self, session_id: &str, server_side_session_id: &str) -> bool {
-        session_id == self.key.session_id
-            && server_side_session_id == self.key.server_side_session_id
+        session_id == self.incarnation.spark_session_id
+            && server_side_session_id == self.incarnation.server_side_session_id
     }
 
     pub(super) fn client(&self) -> &Client {
         &self.client
-    }
-
-    async fn release_execute(&self, operation_id: &str, what: Release) -> Result<(), SparkError> {
-        let message = ReleaseExecuteRequest {
-            session_id: self.session_id(),
-            client_observed_server_side_session_id: self.server_side_session_id(),
-            user_context: self.user_context(),
-            operation_id: operation_id.to_owned(),
-            client_type: self.client_type(),
-            release: Some(what),
-        };
-        let call = |mut rpc: Rpc, request| async move { rpc.release_execute(request).await };
-        self.unary("ReleaseExecute", message, call).await.map(drop)
     }
 
     pub(super) async fn unary<M, R, F>(
@@ -322,11 +280,11 @@ impl SparkSession {
     }
 
     pub(super) fn server_side_session_id(&self) -> Option<String> {
-        Some(self.key.server_side_session_id.clone())
+        Some(self.incarnation.server_side_session_id.clone())
     }
 
     pub(super) fn user_context(&self) -> Option<UserContext> {
-        user_context(&self.key.user_id)
+        user_context(&self.incarnation.spark_user_id)
     }
 
     pub(super) fn client_type(&self) -> Option<String> {

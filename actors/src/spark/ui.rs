@@ -8,39 +8,21 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::endpoint::bracketed;
+
 pub(super) const ENABLED: &str = "spark.ui.enabled";
 pub(super) const HOST: &str = "spark.driver.host";
 pub(super) const PORT: &str = "spark.ui.port";
 
-/// The configured address of the UI.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct UiAddress {
-    host: String,
-    port: u16,
-}
-
-impl UiAddress {
-    /// Reads the address from the driver's settings. `None` if the UI is switched off, or if the settings
-    /// contain no host or no fixed port.
-    pub(super) fn of(settings: &BTreeMap<String, String>) -> Option<Self> {
-        if settings
-            .get(ENABLED)
-            .is_some_and(|enabled| enabled != "true")
-        {
-            return None;
-        }
-        let host = settings.get(HOST)?.trim_matches(['[', ']']).to_owned();
-        let port = settings.get(PORT)?.parse().ok().filter(|port| *port != 0)?;
-        Some(Self { host, port })
+/// The configured address of the UI as `host:port`, from the driver's settings. `None` if the UI is switched off, or if
+/// the settings contain no host or no fixed port.
+pub(super) fn authority(settings: &BTreeMap<String, String>) -> Option<String> {
+    if settings.get(ENABLED).is_some_and(|it| it != "true") {
+        return None;
     }
-
-    /// The address in the form `host:port`.
-    pub(super) fn authority(&self) -> String {
-        match self.host.contains(':') {
-            true => format!("[{}]:{}", self.host, self.port),
-            false => format!("{}:{}", self.host, self.port),
-        }
-    }
+    let host = settings.get(HOST)?.trim_matches(['[', ']']);
+    let port: u16 = settings.get(PORT)?.parse().ok()?;
+    (port != 0).then(|| format!("{}:{port}", bracketed(host)))
 }
 
 /// The URL of the UI at `authority`, if the driver of application `app_id` answers at this address within

@@ -43,8 +43,8 @@ fn a_place_needs_a_host_and_a_real_port() {
         let settings = [(ENABLED, enabled), (HOST, host), (PORT, port)]
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into();
-        let place = UiAddress::of(&settings).map(|place| place.authority());
+        let place = authority(&settings);
         assert_eq!(place.as_deref(), expected, "{enabled} {host} {port}");
     }
-    assert_eq!(UiAddress::of(&BTreeMap::new()), None);
+    assert_eq!(authority(&BTreeMap::new()), None);
 }

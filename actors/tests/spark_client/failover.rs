@@ -51,17 +51,6 @@ async fn real_reattaching_continues_after_the_named_response() {
         .await
         .unwrap_err();
     assert_eq!(error.kind, SparkErrorKind::PositionNotAvailable);
-    opened
-        .spark
-        .release_until(&operation, &whole.ids[middle])
-        .await
-        .unwrap();
-    let error = opened
-        .spark
-        .reattach(&operation, Some(&whole.ids[0]))
-        .await
-        .unwrap_err();
-    assert_eq!(error.kind, SparkErrorKind::PositionNotAvailable);
 }
 
 #[tokio::test]
