@@ -68,13 +68,13 @@ public final class CallStack {
    * internally, for example to save an ML model.
    */
   public static boolean isPlanningTopLevelStatement() {
-    return has(ExecuteThreadRunner.class.getName()::equals, (type, method) -> true)
-        && !has(type -> NESTING_CLASSES.matcher(type).find(), (type, method) -> true);
+    return has(ExecuteThreadRunner.class.getName()::equals)
+        && !has(type -> NESTING_CLASSES.matcher(type).find());
   }
 
   /** Returns whether the current thread runs a statement of a SQL script. */
   public static boolean isInScript() {
-    return has(type -> type.startsWith(SPARK_SQL + "scripting."), (type, method) -> true);
+    return has(type -> type.startsWith(SPARK_SQL + "scripting."));
   }
 
   /**
@@ -118,12 +118,12 @@ public final class CallStack {
    * Returns whether the current thread adds, looks up, rebuilds or removes entries of the cache.
    */
   public static boolean isInCacheManager() {
-    return has(CacheManager.class.getName()::equals, (type, method) -> true);
+    return has(CacheManager.class.getName()::equals);
   }
 
   /** Returns whether the current thread infers the schema of a query such as {@code csv.`path`}. */
   public static boolean isResolvingQueryOnFiles() {
-    return has(type -> type.startsWith(ResolveSQLOnFile.class.getName()), (type, method) -> true);
+    return has(type -> type.startsWith(ResolveSQLOnFile.class.getName()));
   }
 
   /** Returns whether the current thread is inside {@code catalog.refreshTable}. */
@@ -147,7 +147,7 @@ public final class CallStack {
 
   /** Returns whether the current thread is parsing the definition of a metric view. */
   public static boolean isInMetricViewPlanner() {
-    return has(type -> type.endsWith(MetricViewNodes.PLANNER), (type, method) -> true);
+    return has(type -> type.endsWith(MetricViewNodes.PLANNER));
   }
 
   /**
@@ -181,8 +181,12 @@ public final class CallStack {
         type ->
             type.startsWith(TableFormats.ICEBERG)
                 || type.equals("io.delta.tables.execution.VacuumTableCommand")
-                || (type.startsWith(TableFormats.DELTA) && !DELTA_ANALYSIS.matcher(type).matches()),
-        (type, method) -> true);
+                || (type.startsWith(TableFormats.DELTA)
+                    && !DELTA_ANALYSIS.matcher(type).matches()));
+  }
+
+  private static boolean has(Predicate<String> types) {
+    return has(types, (type, method) -> true);
   }
 
   /**

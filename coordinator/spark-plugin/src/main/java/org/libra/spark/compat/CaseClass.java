@@ -54,8 +54,7 @@ public final class CaseClass {
       }
       return type.cast(constructor.newInstance(arguments));
     } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException(
-          "this version of Spark has another " + type.getSimpleName(), error);
+      throw Reflection.unknownVersion(type, error);
     }
   }
 }

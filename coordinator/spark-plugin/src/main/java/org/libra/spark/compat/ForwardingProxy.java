@@ -1,6 +1,5 @@
 package org.libra.spark.compat;
 
-import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
@@ -47,19 +46,12 @@ public final class ForwardingProxy {
             target.getClass().getClassLoader(),
             interfaces.toArray(Class<?>[]::new),
             (proxy, method, arguments) ->
-                handler.handle(method, arguments, () -> call(target, method, arguments)));
+                handler.handle(
+                    method, arguments, () -> Reflection.invoke(method, target, arguments)));
   }
 
   /** Returns whether the object is a JDK dynamic proxy, such as one created by {@link #create}. */
   public static boolean isProxy(Object object) {
     return Proxy.isProxyClass(object.getClass());
-  }
-
-  static Object call(Object target, Method method, Object[] arguments) throws Throwable {
-    try {
-      return method.invoke(target, arguments);
-    } catch (InvocationTargetException failed) {
-      throw failed.getCause();
-    }
   }
 }

@@ -65,9 +65,7 @@ public final class HiddenTasks {
 
   private static Field field(String name) {
     try {
-      Field field = TaskSetManager.class.getDeclaredField(name);
-      field.setAccessible(true);
-      return field;
+      return Reflection.field(TaskSetManager.class, name);
     } catch (NoSuchFieldException otherSpark) {
       return null;
     }

@@ -51,8 +51,7 @@ public final class HiveClients {
     ProxyObject proxy = (ProxyObject) type.getDeclaredConstructor().newInstance();
     proxy.setHandler(
         (self, method, inherited, arguments) ->
-            handler.handle(
-                method, arguments, () -> ForwardingProxy.call(client, method, arguments)));
+            handler.handle(method, arguments, () -> Reflection.invoke(method, client, arguments)));
     field(catalog, "client").set(catalog, proxy);
   }
 
@@ -119,14 +118,6 @@ public final class HiveClients {
   }
 
   private static Field field(Object owner, String name) throws NoSuchFieldException {
-    for (Class<?> type = owner.getClass(); type != null; type = type.getSuperclass()) {
-      for (Field field : type.getDeclaredFields()) {
-        if (field.getName().equals(name)) {
-          field.setAccessible(true);
-          return field;
-        }
-      }
-    }
-    throw new NoSuchFieldException(owner.getClass().getName() + "." + name);
+    return Reflection.field(owner.getClass(), name);
   }
 }

@@ -1,6 +1,5 @@
 package org.libra.spark.compat;
 
-import java.lang.reflect.Field;
 import java.net.InetAddress;
 import java.util.Map;
 
@@ -27,7 +26,7 @@ public final class JdkInternals {
   @SuppressWarnings("unchecked")
   private static Map<String, String> environment() throws ReflectiveOperationException {
     Map<String, String> environment = System.getenv();
-    return (Map<String, String>) field(environment.getClass(), "m").get(environment);
+    return (Map<String, String>) Reflection.field(environment.getClass(), "m").get(environment);
   }
 
   /**
@@ -35,13 +34,7 @@ public final class JdkInternals {
    * Needs {@code --add-opens} for {@code java.base/java.net}.
    */
   public static void setWildcardAddress(InetAddress address) throws ReflectiveOperationException {
-    Object addresses = field(InetAddress.class, "impl").get(null);
-    field(addresses.getClass(), "anyLocalAddress").set(addresses, address);
-  }
-
-  private static Field field(Class<?> type, String name) throws NoSuchFieldException {
-    Field field = type.getDeclaredField(name);
-    field.setAccessible(true);
-    return field;
+    Object addresses = Reflection.field(InetAddress.class, "impl").get(null);
+    Reflection.field(addresses.getClass(), "anyLocalAddress").set(addresses, address);
   }
 }

@@ -1,6 +1,5 @@
 package org.libra.spark.compat;
 
-import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.util.Arrays;
 import java.util.List;
@@ -35,11 +34,11 @@ public final class MetricViewNodes {
   /** A dimension or a measure. */
   public record Column(Product node) {
     public String name() {
-      return TableFormats.callGetterChain(node, "name");
+      return Reflection.callGetterChain(node, "name");
     }
 
     public Expression expression() {
-      return TableFormats.callGetterChain(node, "expr");
+      return Reflection.callGetterChain(node, "expr");
     }
 
     public boolean isMeasure() {
@@ -56,7 +55,7 @@ public final class MetricViewNodes {
   /** Returns whether the node is the placeholder of a read, and not that of a CREATE. */
   public static boolean isPlaceholder(LogicalPlan node) {
     return node.productPrefix().equals(PLACEHOLDER)
-        && !TableFormats.<Boolean>callGetterChain(node, "isCreate");
+        && !Reflection.<Boolean>callGetterChain(node, "isCreate");
   }
 
   public static boolean isResolved(LogicalPlan node) {
@@ -66,16 +65,16 @@ public final class MetricViewNodes {
   /** Returns the name of the view of a placeholder or of a resolved node. */
   public static TableIdentifier name(LogicalPlan node) {
     return isResolved(node)
-        ? TableFormats.callGetterChain(node, "identifier")
+        ? Reflection.callGetterChain(node, "identifier")
         : record(node).identifier();
   }
 
   public static CatalogTable record(LogicalPlan placeholder) {
-    return TableFormats.callGetterChain(placeholder, "metadata");
+    return Reflection.callGetterChain(placeholder, "metadata");
   }
 
   public static List<Column> columns(LogicalPlan placeholder) {
-    Seq<Product> columns = TableFormats.callGetterChain(placeholder, "inputColumns");
+    Seq<Product> columns = Reflection.callGetterChain(placeholder, "inputColumns");
     return CollectionConverters.asJava(columns).stream().map(Column::new).toList();
   }
 
@@ -96,7 +95,8 @@ public final class MetricViewNodes {
   public static View resolve(View view, Analyzer analyzer, Body body) {
     Method execute = method(Analyzer.class, "executeSameContext");
     Function1<LogicalPlan, LogicalPlan> resolveChild =
-        child -> body.build(child, plan -> (LogicalPlan) invoke(execute, analyzer, plan));
+        child ->
+            body.build(child, plan -> (LogicalPlan) Reflection.invoke(execute, analyzer, plan));
     Function1<LogicalPlan, BoxedUnit> check =
         plan -> {
           analyzer.checkAnalysis(plan);
@@ -104,7 +104,8 @@ public final class MetricViewNodes {
         };
     Method resolve = method(ViewResolution.class, "resolve");
     return (View)
-        invoke(resolve, null, view, CaseInsensitiveStringMap.empty(), resolveChild, check);
+        Reflection.invoke(
+            resolve, null, view, CaseInsensitiveStringMap.empty(), resolveChild, check);
   }
 
   /** Finds a method. Scala adds a prefix to the name of a private one that inner classes use. */
@@ -116,15 +117,5 @@ public final class MetricViewNodes {
             .orElseThrow(() -> new IllegalStateException("this version of Spark has no " + name));
     method.trySetAccessible();
     return method;
-  }
-
-  private static Object invoke(Method method, Object target, Object... arguments) {
-    try {
-      return method.invoke(target, arguments);
-    } catch (InvocationTargetException failed) {
-      throw TableFormats.<RuntimeException>rethrow(failed.getCause());
-    } catch (IllegalAccessException error) {
-      throw new IllegalStateException(error);
-    }
   }
 }

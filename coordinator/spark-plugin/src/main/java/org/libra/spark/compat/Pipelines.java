@@ -1,6 +1,5 @@
 package org.libra.spark.compat;
 
-import java.lang.reflect.Field;
 import java.util.Map;
 import java.util.Set;
 import org.apache.spark.sql.catalyst.TableIdentifier;
@@ -16,15 +15,8 @@ public final class Pipelines {
   private Pipelines() {}
 
   /** Returns the graphs of a session by id. Changes of the map change the registry. */
-  @SuppressWarnings("unchecked")
   public static Map<String, GraphRegistrationContext> graphs(DataflowGraphRegistry registry) {
-    try {
-      Field graphs = DataflowGraphRegistry.class.getDeclaredField("dataflowGraphs");
-      graphs.setAccessible(true);
-      return (Map<String, GraphRegistrationContext>) graphs.get(registry);
-    } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException("this version of Spark keeps pipelines elsewhere", error);
-    }
+    return Reflection.read(registry, "dataflowGraphs");
   }
 
   public static boolean isQueryFlow(Flow flow) {

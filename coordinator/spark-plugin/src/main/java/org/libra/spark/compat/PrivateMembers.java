@@ -31,21 +31,13 @@ public final class PrivateMembers {
 
   /** Returns what resolves references in the values of these settings. A copy has its own. */
   public static ConfigReader reader(SparkConf conf) throws ReflectiveOperationException {
-    Method reader = SparkConf.class.getDeclaredMethod("reader");
-    reader.setAccessible(true);
-    return (ConfigReader) reader.invoke(conf);
+    return (ConfigReader) Reflection.method(SparkConf.class, "reader").invoke(conf);
   }
 
   /** Returns the entries of Spark's cache. */
-  @SuppressWarnings("unchecked")
   public static List<CachedData> cachedData(CacheManager cache) {
-    try {
-      Field entries = CacheManager.class.getDeclaredField("cachedData");
-      entries.setAccessible(true);
-      return CollectionConverters.asJava((Seq<CachedData>) entries.get(cache));
-    } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException("this version of Spark has another CacheManager", error);
-    }
+    Seq<CachedData> entries = Reflection.read(cache, "cachedData");
+    return CollectionConverters.asJava(entries);
   }
 
   /** Returns the names of the tables in a session's relation cache. */
@@ -56,7 +48,7 @@ public final class PrivateMembers {
           (Cache<QualifiedTableName, ?>) relationCache().get(catalog);
       return List.copyOf(tables.asMap().keySet());
     } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException("this version of Spark has another SessionCatalog", error);
+      throw Reflection.unknownVersion(SessionCatalog.class, error);
     }
   }
 
@@ -66,27 +58,21 @@ public final class PrivateMembers {
    */
   public static void setOutputPath(FileOutputCommitter committer, Path folder) {
     try {
-      Field path = FileOutputCommitter.class.getDeclaredField("outputPath");
-      path.setAccessible(true);
-      path.set(committer, folder);
+      Reflection.field(FileOutputCommitter.class, "outputPath").set(committer, folder);
     } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException(
-          "this version of Hadoop has another FileOutputCommitter", error);
+      throw Reflection.unknownVersion(FileOutputCommitter.class, error);
     }
   }
 
   static Field relationCache() throws NoSuchFieldException {
-    Field tables = SessionCatalog.class.getDeclaredField("tableRelationCache");
-    tables.setAccessible(true);
-    return tables;
+    return Reflection.field(SessionCatalog.class, "tableRelationCache");
   }
 
   /** Returns a copy of the variables in a session's {@code TempVariableManager}, sorted by name. */
   @SuppressWarnings("unchecked")
   public static Map<String, VariableDefinition> tempVariables(Object manager) {
     try {
-      Method variables = manager.getClass().getDeclaredMethod("variables");
-      variables.setAccessible(true);
+      Method variables = Reflection.method(manager.getClass(), "variables");
       synchronized (manager) {
         Object all = variables.invoke(manager);
         return new TreeMap<>(
@@ -94,7 +80,7 @@ public final class PrivateMembers {
                 (scala.collection.mutable.Map<String, VariableDefinition>) all));
       }
     } catch (ReflectiveOperationException error) {
-      throw new IllegalStateException("this version of Spark keeps variables elsewhere", error);
+      throw Reflection.unknownVersion(manager.getClass(), error);
     }
   }
 
@@ -126,18 +112,14 @@ public final class PrivateMembers {
           case JAVA_UDF -> "handleRegisterJavaUDF";
           default -> "handleRegisterScalaUDF";
         };
-    return plannerMethod(name, CommonInlineUserDefinedFunction.class);
+    return Reflection.method(
+        SparkConnectPlanner.class, name, CommonInlineUserDefinedFunction.class);
   }
 
   static Method tableFunctionFactory() throws NoSuchMethodException {
-    return plannerMethod(
-        "createPythonUserDefinedTableFunction", CommonInlineUserDefinedTableFunction.class);
-  }
-
-  private static Method plannerMethod(String name, Class<?> parameter)
-      throws NoSuchMethodException {
-    Method method = SparkConnectPlanner.class.getDeclaredMethod(name, parameter);
-    method.setAccessible(true);
-    return method;
+    return Reflection.method(
+        SparkConnectPlanner.class,
+        "createPythonUserDefinedTableFunction",
+        CommonInlineUserDefinedTableFunction.class);
   }
 }

@@ -1,9 +1,9 @@
 package org.libra.spark.compat;
 
+import static org.libra.spark.compat.Reflection.callGetterChain;
+
 import java.lang.reflect.Array;
 import java.lang.reflect.Field;
-import java.lang.reflect.InvocationTargetException;
-import java.lang.reflect.Method;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.stream.Stream;
@@ -122,7 +122,7 @@ public final class TableFormats {
     }
     Object base =
         table.getClass().getSimpleName().equals("SparkChangelogTable")
-            ? privateField(table, "table")
+            ? Reflection.read(table, "table")
             : callGetterChain(table, "table");
     if (isIcebergMetadataTable(base)) {
       base = callGetterChain(base, "table");
@@ -163,14 +163,13 @@ public final class TableFormats {
           changes,
           0,
           type.getMethod("setProperty", String.class, String.class).invoke(null, key, value));
-      catalog
-          .getClass()
-          .getMethod("alterView", Identifier.class, changes.getClass())
-          .invoke(catalog, view, changes);
-    } catch (InvocationTargetException failed) {
-      throw TableFormats.<RuntimeException>rethrow(failed.getCause());
+      Reflection.invoke(
+          catalog.getClass().getMethod("alterView", Identifier.class, changes.getClass()),
+          catalog,
+          view,
+          changes);
     } catch (ReflectiveOperationException error) {
-      throw unknownVersion(catalog, error);
+      throw Reflection.unknownVersion(catalog.getClass(), error);
     }
   }
 
@@ -181,7 +180,7 @@ public final class TableFormats {
         || captured.length != 1) {
       return false;
     }
-    Object wrapped = privateField(function, captured[0].getName());
+    Object wrapped = Reflection.read(function, captured[0].getName());
     return wrapped != null && isIcebergObject(wrapped);
   }
 
@@ -193,9 +192,8 @@ public final class TableFormats {
       // Set Iceberg's private thread-local directly. The public API requires wrapping the commit in
       // a callback, but a Spark rule returns before the commit begins.
       Field field =
-          Class.forName(ICEBERG + "spark.CommitMetadata", true, loader)
-              .getDeclaredField("COMMIT_PROPERTIES");
-      field.setAccessible(true);
+          Reflection.field(
+              Class.forName(ICEBERG + "spark.CommitMetadata", true, loader), "COMMIT_PROPERTIES");
       ThreadLocal<Map<String, String>> summary = (ThreadLocal<Map<String, String>>) field.get(null);
       Map<String, String> entries = new HashMap<>(summary.get());
       entries.put(key, value);
@@ -205,44 +203,5 @@ public final class TableFormats {
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Iceberg has another CommitMetadata", error);
     }
-  }
-
-  /** Calls a chain of no-argument methods by reflection, as in {@code object.a().b()}. */
-  @SuppressWarnings("unchecked")
-  public static <T> T callGetterChain(Object object, String... methods) {
-    Object value = object;
-    try {
-      for (String method : methods) {
-        Method getter = value.getClass().getMethod(method);
-        // The class of a public method can be private, as in Iceberg's REST catalog.
-        getter.trySetAccessible();
-        value = getter.invoke(value);
-      }
-      return (T) value;
-    } catch (InvocationTargetException failed) {
-      throw TableFormats.<RuntimeException>rethrow(failed.getCause());
-    } catch (ReflectiveOperationException error) {
-      throw unknownVersion(value, error);
-    }
-  }
-
-  private static Object privateField(Object object, String name) {
-    try {
-      Field field = object.getClass().getDeclaredField(name);
-      field.setAccessible(true);
-      return field.get(object);
-    } catch (ReflectiveOperationException error) {
-      throw unknownVersion(object, error);
-    }
-  }
-
-  private static IllegalStateException unknownVersion(Object object, Exception cause) {
-    return new IllegalStateException(
-        "Libra's plug-in does not know this version of " + object.getClass().getName(), cause);
-  }
-
-  @SuppressWarnings("unchecked")
-  static <E extends Throwable> E rethrow(Throwable error) throws E {
-    throw (E) error;
   }
 }

@@ -23,6 +23,7 @@ import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.locks.FolderVersions;
@@ -107,7 +108,7 @@ final class TableStates {
           : NotReusable.unknown(relation.table().getClass());
     }
     digest.add(relation.table().name(), relation.identifier(), snapshot);
-    String folder = TableFormats.callGetterChain(relation.table(), "table", "location");
+    String folder = Reflection.callGetterChain(relation.table(), "table", "location");
     access.addFolders(List.of(new Path(folder)));
   }
 

@@ -19,8 +19,8 @@ import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.compat.CallStack;
+import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
-import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -63,7 +63,7 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
             needs.add(node, caller);
           } else if (node.getClass().getSimpleName().equals("CloneTableStatement")) {
             // Check now: outside Spark's own catalog, Delta creates the clone during analysis.
-            UnresolvedRelation clone = TableFormats.callGetterChain(node, "target");
+            UnresolvedRelation clone = Reflection.callGetterChain(node, "target");
             needs.addCreation(CollectionConverters.asJava(clone.multipartIdentifier()), caller);
           }
           return null;

@@ -22,7 +22,7 @@ import org.apache.spark.sql.execution.command.ShowViewsCommand;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
-import org.libra.spark.compat.TableFormats;
+import org.libra.spark.compat.Reflection;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
@@ -56,7 +56,7 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
       return views.copy(filtered(schema), views.pattern(), views.output());
     }
     if (plan.nodeName().equals("ShowIcebergViews")
-        && TableFormats.callGetterChain(plan, "namespace") instanceof ResolvedNamespace schema) {
+        && Reflection.callGetterChain(plan, "namespace") instanceof ResolvedNamespace schema) {
       return CaseClass.copy(plan, "namespace", filtered(schema));
     }
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {

@@ -12,6 +12,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.libra.spark.compat.CaseClass;
+import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
@@ -72,13 +73,13 @@ public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
 
   @SuppressWarnings("unchecked")
   private LogicalPlan withOwner(LogicalPlan create) {
-    ResolvedIdentifier view = TableFormats.callGetterChain(create, "child");
+    ResolvedIdentifier view = Reflection.callGetterChain(create, "child");
     String kept =
         KeepOwnerOnReplace.wouldGainRights()
             ? null
             : TableObjects.ownerOfView((ViewCatalog) view.catalog(), view.identifier());
     String owner = kept == null ? user() : kept;
-    Map<String, String> properties = TableFormats.callGetterChain(create, "properties");
+    Map<String, String> properties = Reflection.callGetterChain(create, "properties");
     for (String key : List.of(TableCatalog.PROP_OWNER, METASTORE_OWNER)) {
       properties = properties.updated(key, owner);
     }

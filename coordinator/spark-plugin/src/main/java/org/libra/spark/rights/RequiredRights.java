@@ -60,6 +60,7 @@ import org.apache.spark.sql.sources.DataSourceRegister;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
+import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.compat.TableFormats;
@@ -587,14 +588,14 @@ public final class RequiredRights {
   private boolean addDeltaCommand(LogicalPlan command, String name, Demand demand, Caller caller) {
     switch (name) {
       case "DeleteCommand", "MergeIntoCommand", "UpdateCommand" -> {
-        add(TableFormats.<LogicalPlan>callGetterChain(command, "target"), caller);
+        add(Reflection.<LogicalPlan>callGetterChain(command, "target"), caller);
         return false;
       }
       case "VacuumTableCommand" -> {
         // VACUUM USING INVENTORY reads a table or query that Delta resolves only at run time. That
         // read cannot be checked here, so require CODE.
-        if (TableFormats.<Boolean>callGetterChain(command, "inventoryQuery", "isDefined")
-            || TableFormats.<Boolean>callGetterChain(command, "inventoryTable", "isDefined")) {
+        if (Reflection.<Boolean>callGetterChain(command, "inventoryQuery", "isDefined")
+            || Reflection.<Boolean>callGetterChain(command, "inventoryTable", "isDefined")) {
           need(Right.CODE, Securable.ALL_CODE, caller);
         }
         return false;
@@ -602,30 +603,30 @@ public final class RequiredRights {
       case "CloneTableCommand" -> {
         // Check only the source. The target is checked with the enclosing CreateDeltaTableCommand.
         table(
-            TableFormats.deltaTable(TableFormats.callGetterChain(command, "sourceTable")),
+            TableFormats.deltaTable(Reflection.callGetterChain(command, "sourceTable")),
             Right.SELECT,
             caller);
       }
       case "CreateDeltaTableCommand" -> {
-        CatalogTable table = TableFormats.callGetterChain(command, "table");
+        CatalogTable table = Reflection.callGetterChain(command, "table");
         if (table.tableType() != CatalogTableType.MANAGED()) {
           paths.addPath(new Path(table.location()).toString(), caller);
         }
-        if (!TableFormats.<Boolean>callGetterChain(command, "tableByPath")) {
+        if (!Reflection.<Boolean>callGetterChain(command, "tableByPath")) {
           identifier(table.identifier(), demand, "", caller);
         }
-        element("query", TableFormats.callGetterChain(command, "query"), demand, caller);
+        element("query", Reflection.callGetterChain(command, "query"), demand, caller);
       }
       case "DeltaInsertReplaceOnOrUsingCommand" -> {
         TableFormats.DeltaTable table =
-            TableFormats.deltaTable(TableFormats.callGetterChain(command, "deltaTable"));
+            TableFormats.deltaTable(Reflection.callGetterChain(command, "deltaTable"));
         table(table, Right.MODIFY, caller);
         table(table, Right.SELECT, caller);
-        element("query", TableFormats.callGetterChain(command, "query"), demand, caller);
+        element("query", Reflection.callGetterChain(command, "query"), demand, caller);
       }
       case "ConvertToDeltaCommand" -> {
         // Delta looks the name up in Spark's own catalog, and ignores temporary views.
-        TableIdentifier table = TableFormats.callGetterChain(command, "tableIdentifier");
+        TableIdentifier table = Reflection.callGetterChain(command, "tableIdentifier");
         String current =
             String.join(".", session.sessionState().catalogManager().currentNamespace());
         String schema = table.database().getOrElse(() -> current);
@@ -660,10 +661,9 @@ public final class RequiredRights {
     List<String> name = CollectionConverters.asJava(rename.newName());
     LogicalPlan table = rename.child();
     if ((table instanceof ResolvedTable || isViewOfIceberg(table)) && name.size() > 1) {
-      CatalogPlugin catalog = TableFormats.callGetterChain(table, "catalog");
+      CatalogPlugin catalog = Reflection.callGetterChain(table, "catalog");
       Securable old =
-          Securable.table(catalog, TableFormats.callGetterChain(table, "identifier"), null)
-              .parent();
+          Securable.table(catalog, Reflection.callGetterChain(table, "identifier"), null).parent();
       List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
       if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(catalog.name())) {
         schema.add(0, catalog.name());
@@ -788,12 +788,12 @@ public final class RequiredRights {
           caller);
     } else if (isViewOfIceberg(target)) {
       named(
-          TableFormats.<CatalogPlugin>callGetterChain(target, "catalog"),
-          TableFormats.callGetterChain(target, "identifier"),
+          Reflection.<CatalogPlugin>callGetterChain(target, "catalog"),
+          Reflection.callGetterChain(target, "identifier"),
           demand,
           caller);
     } else if (target.nodeName().equals("ResolvedPathBasedNonDeltaTable")) {
-      paths.addPath(TableFormats.callGetterChain(target, "path"), caller);
+      paths.addPath(Reflection.callGetterChain(target, "path"), caller);
     } else if (target instanceof ResolvedIdentifier identifier) {
       named(identifier.catalog(), identifier.identifier(), demand, caller);
     } else if (target instanceof ResolvedPersistentView view) {

@@ -1,0 +1,78 @@
+package org.libra.spark.compat;
+
+import java.lang.reflect.Field;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import org.apache.commons.lang3.exception.ExceptionUtils;
+
+/**
+ * Finds and uses members by name. Where a method declares no exception, a missing member causes an
+ * {@link IllegalStateException}, and so fails the user's statement.
+ */
+public final class Reflection {
+  private Reflection() {}
+
+  /** Calls a chain of public no-argument methods, as in {@code object.a().b()}. */
+  @SuppressWarnings("unchecked")
+  public static <T> T callGetterChain(Object object, String... methods) {
+    Object value = object;
+    try {
+      for (String method : methods) {
+        Method getter = value.getClass().getMethod(method);
+        // The class of a public method can be private, as in Iceberg's REST catalog.
+        getter.trySetAccessible();
+        value = invoke(getter, value);
+      }
+      return (T) value;
+    } catch (NoSuchMethodException error) {
+      throw unknownVersion(value.getClass(), error);
+    }
+  }
+
+  /** Calls a method. Its exceptions pass unchanged, also checked ones. */
+  static Object invoke(Method method, Object target, Object... arguments) {
+    try {
+      return method.invoke(target, arguments);
+    } catch (InvocationTargetException failed) {
+      throw ExceptionUtils.asRuntimeException(failed.getCause());
+    } catch (IllegalAccessException error) {
+      throw unknownVersion(method.getDeclaringClass(), error);
+    }
+  }
+
+  /** Returns the value of a field, which may be private. */
+  @SuppressWarnings("unchecked")
+  static <T> T read(Object owner, String name) {
+    try {
+      return (T) field(owner.getClass(), name).get(owner);
+    } catch (ReflectiveOperationException error) {
+      throw unknownVersion(owner.getClass(), error);
+    }
+  }
+
+  /** Returns an accessible field of the class or of a superclass. */
+  static Field field(Class<?> type, String name) throws NoSuchFieldException {
+    for (Class<?> owner = type; owner != null; owner = owner.getSuperclass()) {
+      for (Field field : owner.getDeclaredFields()) {
+        if (field.getName().equals(name)) {
+          field.setAccessible(true);
+          return field;
+        }
+      }
+    }
+    throw new NoSuchFieldException(type.getName() + "." + name);
+  }
+
+  /** Returns an accessible method that the class itself declares. */
+  static Method method(Class<?> type, String name, Class<?>... parameters)
+      throws NoSuchMethodException {
+    Method method = type.getDeclaredMethod(name, parameters);
+    method.setAccessible(true);
+    return method;
+  }
+
+  static IllegalStateException unknownVersion(Class<?> type, Exception cause) {
+    return new IllegalStateException(
+        "Libra's plug-in does not know this version of " + type.getName(), cause);
+  }
+}
