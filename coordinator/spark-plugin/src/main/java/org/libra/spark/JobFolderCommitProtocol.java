@@ -1,5 +1,7 @@
 package org.libra.spark;
 
+import static org.libra.spark.common.Errors.orThrow;
+
 import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -444,34 +446,6 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       }
     } catch (IOException error) {
       LOG.warn("cannot remove the temporary files of a write to {}", table, error);
-    }
-  }
-
-  private interface FileAction {
-    void run() throws IOException;
-  }
-
-  private interface FileQuestion<T> {
-    T ask() throws IOException;
-  }
-
-  private static void orThrow(FileAction action) {
-    orThrow(
-        () -> {
-          action.run();
-          return null;
-        });
-  }
-
-  /**
-   * Runs a file operation, and rethrows its IOException as it is, as Spark's Scala code does. The
-   * Spark methods that this class overrides declare no checked exceptions.
-   */
-  private static <T> T orThrow(FileQuestion<T> question) {
-    try {
-      return question.ask();
-    } catch (IOException error) {
-      throw Errors.throwUnchecked(error);
     }
   }
 }

@@ -14,13 +14,8 @@ public final class LockWaits {
 
   private LockWaits() {}
 
-  /** An action that blocks until it has a lock. */
-  public interface BlockingAction {
-    void run() throws IOException, InterruptedException;
-  }
-
   /** Runs the action. If the operation is cancelled meanwhile, this fails like a cancelled job. */
-  public static void awaitCancellably(BlockingAction action) throws IOException {
+  public static void awaitCancellably(Errors.Action action) throws IOException {
     Thread thread = Thread.currentThread();
     WAITING.put(thread, DriverContext.operationId());
     Exception failure = null;

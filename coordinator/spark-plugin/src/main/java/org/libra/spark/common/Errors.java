@@ -1,5 +1,7 @@
 package org.libra.spark.common;
 
+import java.util.concurrent.Callable;
+import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.spark.QueryContext;
 import org.apache.spark.SparkException;
 import org.apache.spark.SparkThrowable;
@@ -108,8 +110,30 @@ public final class Errors {
   }
 
   /** Throws a checked exception without declaring it, as Scala code does. */
-  @SuppressWarnings("unchecked")
-  public static <E extends Throwable> RuntimeException throwUnchecked(Throwable error) throws E {
-    throw (E) error;
+  public static RuntimeException throwUnchecked(Throwable error) {
+    return ExceptionUtils.asRuntimeException(error);
+  }
+
+  /** Returns the result of a call. Its checked exceptions pass unchanged, and undeclared. */
+  public static <T> T orThrow(Callable<T> call) {
+    try {
+      return call.call();
+    } catch (Exception error) {
+      throw throwUnchecked(error);
+    }
+  }
+
+  /** Runs an action. Its checked exceptions pass unchanged, and undeclared. */
+  public static void orThrow(Action action) {
+    try {
+      action.run();
+    } catch (Exception error) {
+      throw throwUnchecked(error);
+    }
+  }
+
+  /** A {@link Runnable} that may throw checked exceptions. */
+  public interface Action {
+    void run() throws Exception;
   }
 }

@@ -1,6 +1,5 @@
 package org.libra.spark.reuse;
 
-import java.io.IOException;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -143,15 +142,12 @@ final class TableStates {
   }
 
   private String versionOf(Path folder) {
-    try {
-      FolderVersions.Version version = registry.versionOf(Folders.nameInRegistry(folder), since);
-      if (version == null) {
-        throw new NotReusable("a table was being written, or its version was not known in time");
-      }
-      return version.registryId() + "-" + version.number();
-    } catch (IOException | InterruptedException error) {
-      throw Errors.throwUnchecked(error);
+    FolderVersions.Version version =
+        Errors.orThrow(() -> registry.versionOf(Folders.nameInRegistry(folder), since));
+    if (version == null) {
+      throw new NotReusable("a table was being written, or its version was not known in time");
     }
+    return version.registryId() + "-" + version.number();
   }
 
   private Set<String> filesOf(FileIndex index) {

@@ -118,12 +118,11 @@ public record CatalogEntry(
 
   static void setOwnerInMetastore(TableIdentifier name, String user, SparkSession session) {
     SessionCatalog metastore = session.sessionState().catalog();
-    try {
-      metastore.alterTable(CaseClass.copy(metastore.getTableRawMetadata(name), "owner", user));
-      PresentOwners.forget();
-    } catch (AnalysisException dropped) {
-      throw Errors.throwUnchecked(dropped);
-    }
+    Errors.orThrow(
+        () ->
+            metastore.alterTable(
+                CaseClass.copy(metastore.getTableRawMetadata(name), "owner", user)));
+    PresentOwners.forget();
   }
 
   private static String[] namespace(Securable schema) {

@@ -37,10 +37,6 @@ public final class OwnedObjects {
   private final String user;
   private final SparkSession session;
 
-  private interface Search {
-    void run() throws Exception;
-  }
-
   public OwnedObjects(String user, SparkSession session) {
     this.user = user;
     this.session = session;
@@ -150,7 +146,7 @@ public final class OwnedObjects {
   }
 
   /** One broken table or catalog must not hide all others. */
-  private void attempt(Object place, Search search) {
+  private void attempt(Object place, Errors.Action search) {
     try {
       search.run();
     } catch (InterruptedException cancelled) {
