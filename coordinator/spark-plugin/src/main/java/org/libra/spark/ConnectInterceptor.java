@@ -65,24 +65,7 @@ import scala.Option;
  */
 final class ConnectInterceptor implements ServerInterceptor {
   private static final Logger LOG = LoggerFactory.getLogger(ConnectInterceptor.class);
-  private static final Metadata.Key<String> POOL_NAME =
-      Metadata.Key.of(Protocol.POOL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
-  private static final Metadata.Key<String> USER =
-      Metadata.Key.of(Protocol.USER_HEADER, Metadata.ASCII_STRING_MARSHALLER);
-  private static final Metadata.Key<String> REGISTRY_ID =
-      Metadata.Key.of(Protocol.REGISTRY_ID_HEADER, Metadata.ASCII_STRING_MARSHALLER);
-  private static final Metadata.Key<String> CANCEL_JOBS =
-      Metadata.Key.of(Protocol.CANCEL_JOBS_ONLY_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
-  /**
-   * The header with the minimum revision of pools and grants that a statement needs. See {@link
-   * PushedPoolsAndRights}.
-   */
-  private static final Metadata.Key<String> REVISION =
-      Metadata.Key.of(Protocol.MIN_REVISION_HEADER, Metadata.ASCII_STRING_MARSHALLER);
-
-  private static final Metadata.Key<String> BEHIND =
-      Metadata.Key.of(Protocol.OUTDATED_REVISION_TRAILER, Metadata.ASCII_STRING_MARSHALLER);
   private static final String POOL = DriverContext.POOL_PROPERTY;
   private static final String GROUP = DriverContext.JOB_GROUP_PROPERTY;
 
@@ -127,8 +110,8 @@ final class ConnectInterceptor implements ServerInterceptor {
       call.close(DriverContext.CONTEXT_STOPPED_STATUS, new Metadata());
       return new ServerCall.Listener<Q>() {};
     }
-    if (headers.containsKey(CoordinatorCallHandler.PLUGIN_CALL_HEADER)) {
-      String version = headers.get(CoordinatorCallHandler.PLUGIN_CALL_HEADER);
+    if (headers.containsKey(Protocol.PLUGIN_CALL_HEADER)) {
+      String version = headers.get(Protocol.PLUGIN_CALL_HEADER);
       return new SimpleForwardingServerCallListener<Q>(
           CoordinatorCallHandler.createListener(call, version)) {
         @Override
@@ -137,17 +120,17 @@ final class ConnectInterceptor implements ServerInterceptor {
         }
       };
     }
-    String revision = headers.get(REVISION);
+    String revision = headers.get(Protocol.MIN_REVISION_HEADER);
     if (revision != null && isOutdated(revision)) {
       Metadata trailers = new Metadata();
-      trailers.put(BEHIND, "1");
+      trailers.put(Protocol.OUTDATED_REVISION_TRAILER, "1");
       call.close(
           Status.FAILED_PRECONDITION.withDescription("this server lacks " + revision), trailers);
       return new ServerCall.Listener<Q>() {};
     }
-    String pool = headers.get(POOL_NAME);
-    String user = headers.get(USER);
-    boolean cancelJobs = headers.containsKey(CANCEL_JOBS);
+    String pool = headers.get(Protocol.POOL_HEADER);
+    String user = headers.get(Protocol.USER_HEADER);
+    boolean cancelJobs = headers.containsKey(Protocol.CANCEL_JOBS_ONLY_HEADER);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(call);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
@@ -226,7 +209,7 @@ final class ConnectInterceptor implements ServerInterceptor {
       private RequestContext createContext() {
         Map<String, String> properties = emptyProperties();
         properties.put(POOL, pool);
-        properties.put(LockRegistries.ID_PROPERTY, headers.get(REGISTRY_ID));
+        properties.put(LockRegistries.ID_PROPERTY, headers.get(Protocol.REGISTRY_ID_HEADER));
         properties.put(DriverContext.OPERATION_START_PROPERTY, String.valueOf(System.nanoTime()));
         if (execution != null) {
           properties.put(GROUP, execution.getOperationId());

@@ -10,7 +10,6 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
-import org.libra.spark.calls.CoordinatorCallHandler;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
@@ -65,7 +64,7 @@ class LibraInterceptorTest {
     OperationTracker.takeMissingRights();
     List<String> events = new ArrayList<>();
     Metadata headers = new Metadata();
-    headers.put(CoordinatorCallHandler.PLUGIN_CALL_HEADER, version);
+    headers.put(Protocol.PLUGIN_CALL_HEADER, version);
     ConfigRequest.Builder request = ConfigRequest.newBuilder();
     request
         .getOperationBuilder()

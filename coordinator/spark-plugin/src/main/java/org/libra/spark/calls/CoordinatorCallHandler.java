@@ -17,12 +17,10 @@ import org.sparkproject.connect.grpc.Status;
  * Answers the calls that a coordinator makes to this plug-in. Spark does not see them.
  *
  * <p>Such a call is a {@code Config} request of Spark Connect with the header {@link
- * #PLUGIN_CALL_HEADER}. Coordinators remove that header from the requests of clients. {@link
- * CoordinatorCalls} lists the calls.
+ * Protocol#PLUGIN_CALL_HEADER}. Coordinators remove that header from the requests of clients.
+ * {@link CoordinatorCalls} lists the calls.
  */
 public final class CoordinatorCallHandler<Q, A> extends ServerCall.Listener<Q> {
-  public static final Metadata.Key<String> PLUGIN_CALL_HEADER =
-      Metadata.Key.of(Protocol.PLUGIN_CALL_HEADER, Metadata.ASCII_STRING_MARSHALLER);
   private static final Logger LOG = LoggerFactory.getLogger(CoordinatorCallHandler.class);
 
   private final ServerCall<Q, A> call;

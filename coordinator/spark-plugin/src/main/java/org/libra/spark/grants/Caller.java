@@ -29,12 +29,6 @@ public record Caller(
     boolean isAdmin,
     boolean hasReadOnlyToken,
     boolean retriedAfterServerLoss) {
-  /**
-   * The header with the user's groups and role. Coordinators send it with each request, and never
-   * accept it from clients.
-   */
-  private static final Metadata.Key<byte[]> HEADER =
-      Metadata.Key.of(Protocol.CALLER_HEADER, Metadata.BINARY_BYTE_MARSHALLER);
 
   private static final Logger LOG = LoggerFactory.getLogger(Caller.class);
 
@@ -66,7 +60,7 @@ public record Caller(
 
   /** Returns the caller of a request. {@code user} is null if the request has no user name. */
   public static Caller of(String user, Metadata headers) {
-    byte[] header = headers.get(HEADER);
+    byte[] header = headers.get(Protocol.CALLER_HEADER);
     if (header == null) {
       return ANONYMOUS;
     }
@@ -79,7 +73,9 @@ public record Caller(
       return of(userAndHeader.get(0), Json.read(userAndHeader.get(1), CallerInfo.class));
     } catch (IOException error) {
       LOG.warn(
-          "a request gets no rights, because its header {} is not valid", HEADER.name(), error);
+          "a request gets no rights, because its header {} is not valid",
+          Protocol.CALLER_HEADER.name(),
+          error);
       return ANONYMOUS;
     }
   }

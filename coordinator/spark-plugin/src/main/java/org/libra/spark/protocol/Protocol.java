@@ -1,5 +1,7 @@
 package org.libra.spark.protocol;
 
+import org.sparkproject.connect.grpc.Metadata;
+
 /**
  * The version, keys and headers of the protocol between coordinators and this plug-in. {@code
  * proto/plugin} in Libra's repository describes each call, and has an example of each message.
@@ -21,52 +23,61 @@ public final class Protocol {
   public static final String VERSION_MISMATCH_PREFIX = "LIBRA_PLUGIN_MISMATCH: ";
 
   /** The gRPC header with the id of the registry that has a statement's table locks. */
-  public static final String REGISTRY_ID_HEADER = "libra-registry";
+  public static final Metadata.Key<String> REGISTRY_ID_HEADER = textKey("libra-registry");
 
   /**
    * The gRPC header that marks a call as meant for the plug-in, not for Spark. Its value is the
    * coordinator's protocol version.
    */
-  public static final String PLUGIN_CALL_HEADER = "libra-call";
+  public static final Metadata.Key<String> PLUGIN_CALL_HEADER = textKey("libra-call");
 
   /**
    * The gRPC header that says which revision of the pools and rights a statement needs. A server
    * that has only an older revision refuses the statement.
    */
-  public static final String MIN_REVISION_HEADER = "libra-revision";
+  public static final Metadata.Key<String> MIN_REVISION_HEADER = textKey("libra-revision");
 
   /**
    * The gRPC trailer that tells the coordinator that a statement was refused, because this server's
    * pools and grants are out of date.
    */
-  public static final String OUTDATED_REVISION_TRAILER = "libra-behind";
+  public static final Metadata.Key<String> OUTDATED_REVISION_TRAILER = textKey("libra-behind");
 
   /** The gRPC header with the name of a statement's scheduler pool. */
-  public static final String POOL_HEADER = "libra-pool";
+  public static final Metadata.Key<String> POOL_HEADER = textKey("libra-pool");
 
   /** The gRPC header with the name of the user who runs a statement. */
-  public static final String USER_HEADER = "libra-user";
+  public static final Metadata.Key<String> USER_HEADER = textKey("libra-user");
 
-  /** The gRPC header with the {@link CallerInfo} of a request. */
-  public static final String CALLER_HEADER = "libra-caller-bin";
+  /**
+   * The gRPC header with the {@link CallerInfo} of a request. Coordinators send it with each
+   * request, and never accept it from clients.
+   */
+  public static final Metadata.Key<byte[]> CALLER_HEADER =
+      Metadata.Key.of("libra-caller-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
   /**
    * The gRPC header that makes an Interrupt request cancel the operation's Spark jobs, instead of
    * interrupting its thread.
    */
-  public static final String CANCEL_JOBS_ONLY_HEADER = "libra-cancel-jobs";
+  public static final Metadata.Key<String> CANCEL_JOBS_ONLY_HEADER = textKey("libra-cancel-jobs");
 
   /**
    * The gRPC header of a Config request that sets the operator's defaults, {@code spark.config}.
    * Users may have these values although rights are on.
    */
-  public static final String DEFAULT_SETTINGS_HEADER = "libra-defaults";
+  public static final Metadata.Key<String> DEFAULT_SETTINGS_HEADER = textKey("libra-defaults");
 
   /** The gRPC header with the {@link ReuseMessages.Request} of a query. */
-  public static final String REUSE_HEADER = "libra-reuse-bin";
+  public static final Metadata.Key<byte[]> REUSE_HEADER =
+      Metadata.Key.of("libra-reuse-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
   /** A skipped query returns one column with this prefix. The operation id follows the prefix. */
   public static final String SKIPPED_COLUMN_PREFIX = "libra-skipped-";
 
   private Protocol() {}
+
+  private static Metadata.Key<String> textKey(String name) {
+    return Metadata.Key.of(name, Metadata.ASCII_STRING_MARSHALLER);
+  }
 }

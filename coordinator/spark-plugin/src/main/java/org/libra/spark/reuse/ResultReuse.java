@@ -39,8 +39,6 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public final class ResultReuse {
   private static final Logger LOG = LoggerFactory.getLogger(ResultReuse.class);
-  private static final Metadata.Key<byte[]> HEADER =
-      Metadata.Key.of(Protocol.REUSE_HEADER, Metadata.BINARY_BYTE_MARSHALLER);
 
   /** The queries that are not released yet, by {@code SESSION/OPERATION}. */
   private static final Map<String, KeyedQuery> QUERIES = BoundedMaps.withMaxSize(2_000);
@@ -75,9 +73,10 @@ public final class ResultReuse {
 
   /** Call this for each Spark Connect request, before Spark gets it. */
   public static void onRequest(Object message, Metadata headers, String pool) {
-    if (message instanceof ExecutePlanRequest execute && headers.containsKey(HEADER)) {
+    if (message instanceof ExecutePlanRequest execute
+        && headers.containsKey(Protocol.REUSE_HEADER)) {
       try {
-        String json = new String(headers.get(HEADER), StandardCharsets.UTF_8);
+        String json = new String(headers.get(Protocol.REUSE_HEADER), StandardCharsets.UTF_8);
         String text = execute.getPlan().getRoot().getSql().getQuery();
         QUERIES.putIfAbsent(
             execute.getSessionId() + "/" + execute.getOperationId(),
@@ -88,7 +87,9 @@ public final class ResultReuse {
                 pool));
       } catch (IOException error) {
         LOG.warn(
-            "a query runs without reuse, because its header {} is not valid", HEADER.name(), error);
+            "a query runs without reuse, because its header {} is not valid",
+            Protocol.REUSE_HEADER.name(),
+            error);
       }
     } else if (message instanceof ReleaseExecuteRequest release && release.hasReleaseAll()) {
       Optional.ofNullable(QUERIES.remove(release.getSessionId() + "/" + release.getOperationId()))

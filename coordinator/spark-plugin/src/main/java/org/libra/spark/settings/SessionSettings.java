@@ -25,8 +25,6 @@ import org.sparkproject.connect.grpc.Metadata;
  * on, from a restore on another server, or from an administrator who shares the session.
  */
 public final class SessionSettings {
-  private static final Metadata.Key<String> HEADER =
-      Metadata.Key.of(Protocol.DEFAULT_SETTINGS_HEADER, Metadata.ASCII_STRING_MARSHALLER);
 
   /** The keys and values of the coordinators' {@code spark.config}. */
   private static final Set<List<String>> DEFAULTS = ConcurrentHashMap.newKeySet();
@@ -42,7 +40,8 @@ public final class SessionSettings {
 
   /** Call this for each Spark Connect request. It notes the defaults that a coordinator sets. */
   public static void onRequest(Object message, Metadata headers) {
-    if (message instanceof ConfigRequest request && headers.containsKey(HEADER)) {
+    if (message instanceof ConfigRequest request
+        && headers.containsKey(Protocol.DEFAULT_SETTINGS_HEADER)) {
       for (KeyValue pair : request.getOperation().getSet().getPairsList()) {
         DEFAULTS.add(List.of(pair.getKey(), pair.getValue()));
       }

@@ -107,16 +107,16 @@ class ProtocolTest {
     List<String> keys = List.of(Protocol.CALL_KEY, Protocol.RESULT_KEY);
     List<String> headers =
         List.of(
-            Protocol.PLUGIN_CALL_HEADER,
-            Protocol.MIN_REVISION_HEADER,
-            Protocol.OUTDATED_REVISION_TRAILER,
-            Protocol.POOL_HEADER,
-            Protocol.USER_HEADER,
-            Protocol.CALLER_HEADER,
-            Protocol.CANCEL_JOBS_ONLY_HEADER,
-            Protocol.DEFAULT_SETTINGS_HEADER,
-            Protocol.REGISTRY_ID_HEADER,
-            Protocol.REUSE_HEADER);
+            Protocol.PLUGIN_CALL_HEADER.name(),
+            Protocol.MIN_REVISION_HEADER.name(),
+            Protocol.OUTDATED_REVISION_TRAILER.name(),
+            Protocol.POOL_HEADER.name(),
+            Protocol.USER_HEADER.name(),
+            Protocol.CALLER_HEADER.name(),
+            Protocol.CANCEL_JOBS_ONLY_HEADER.name(),
+            Protocol.DEFAULT_SETTINGS_HEADER.name(),
+            Protocol.REGISTRY_ID_HEADER.name(),
+            Protocol.REUSE_HEADER.name());
     assertEquals(
         example("names"),
         TREES.valueToTree(Map.of("protocol", Protocol.VERSION, "keys", keys, "headers", headers)));
