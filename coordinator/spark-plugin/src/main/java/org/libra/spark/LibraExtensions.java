@@ -8,6 +8,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.libra.spark.administration.GrantStatements;
+import org.libra.spark.common.Hooks;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.compat.SparkVersion;
@@ -87,14 +88,12 @@ final class LibraExtensions {
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
     SparkThreads.startNewThreadForEachFlow();
-    extensions.injectHintResolutionRule(session -> new RequireLiveCaller((SparkSession) session));
-    extensions.injectPlanNormalizationRule(
-        session -> new RequireLiveCaller((SparkSession) session));
-    extensions.injectParser(
-        (session, parser) -> GrantStatements.wrapParser(parser, (SparkSession) session));
-    extensions.injectParser(
-        (session, parser) -> JdbcMetadata.wrapParser(parser, (SparkSession) session));
-    extensions.injectParser((session, parser) -> MetricViews.wrapParser(parser));
+    Hooks hooks = new Hooks(extensions);
+    hooks.beforeAnalysis(RequireLiveCaller::new);
+    hooks.beforeExecution(RequireLiveCaller::new);
+    hooks.wrapParser(GrantStatements::wrapParser);
+    hooks.wrapParser(JdbcMetadata::wrapParser);
+    hooks.wrapParser((parser, session) -> MetricViews.wrapParser(parser));
     extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session));
     extensions.injectCheckRule(
         session ->
@@ -102,27 +101,23 @@ final class LibraExtensions {
               RightsCheck.checkAnalyzedPlan(plan, (SparkSession) session);
               return BoxedUnit.UNIT;
             });
-    extensions.injectHintResolutionRule(
-        session -> new CheckProcedureRights((SparkSession) session));
-    extensions.injectHintResolutionRule(
-        session -> new CheckTableFormatRights((SparkSession) session));
-    extensions.injectHintResolutionRule(session -> new CheckFileQueryRights());
-    extensions.injectHintResolutionRule(session -> new CheckReaderOptions((SparkSession) session));
-    extensions.injectPostHocResolutionRule(session -> new RecordSchemaOwner());
-    extensions.injectPostHocResolutionRule(session -> new FilterTableLists((SparkSession) session));
-    extensions.injectPlanNormalizationRule(session -> new RightsCheck((SparkSession) session));
+    hooks.beforeAnalysis(CheckProcedureRights::new);
+    hooks.beforeAnalysis(CheckTableFormatRights::new);
+    hooks.beforeAnalysis(session -> new CheckFileQueryRights());
+    hooks.beforeAnalysis(CheckReaderOptions::new);
+    hooks.afterAnalysis(session -> new RecordSchemaOwner());
+    hooks.afterAnalysis(FilterTableLists::new);
+    hooks.beforeExecution(RightsCheck::new);
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
-      extensions.injectPlannerStrategy(
-          session -> RightsCheck.timeTravelCheckStrategy((SparkSession) session));
+      hooks.afterOptimization(RightsCheck::checkTimeTravelSubquery);
     }
-    extensions.injectHintResolutionRule(session -> new RegisterCancellableWrites.BeforeAnalysis());
-    extensions.injectPlanNormalizationRule(
-        session -> new RegisterCancellableWrites.BeforeExecution());
+    hooks.beforeAnalysis(session -> new RegisterCancellableWrites.BeforeAnalysis());
+    hooks.beforeExecution(session -> new RegisterCancellableWrites.BeforeExecution());
     extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
-    shareTables(extensions);
+    shareTables(hooks);
     // This comes last, because a result key describes the plan that the rules above have made.
-    ResultReuse.install(extensions);
-    extensions.injectPlanNormalizationRule(session -> new NoteCachedPlans((SparkSession) session));
+    ResultReuse.install(hooks);
+    hooks.beforeExecution(NoteCachedPlans::new);
   }
 
   /**
@@ -147,10 +142,9 @@ final class LibraExtensions {
    * Installs the rules and settings for a batch program. The program has only one user, but it
    * shares its tables with other programs.
    */
-  static synchronized void installForBatch(
-      SparkSessionExtensions extensions, SparkContext context) {
+  static synchronized void installForBatch(Hooks hooks, SparkContext context) {
     configure(context);
-    shareTables(extensions);
+    shareTables(hooks);
   }
 
   /**
@@ -177,41 +171,28 @@ final class LibraExtensions {
    * Installs the rules for concurrent use of tables: table locks, and refreshes of cached metadata
    * and rows.
    */
-  private static void shareTables(SparkSessionExtensions extensions) {
-    extensions.injectPlannerStrategy(session -> new IcebergCommits());
-    extensions.injectPlanNormalizationRule(
-        session -> new RecordUserInTableFormats((SparkSession) session));
-    extensions.injectPlanNormalizationRule(
-        session -> new KeepOwnerOnReplace((SparkSession) session));
-    extensions.injectPlanNormalizationRule(
-        session -> new RefuseHiddenWrites((SparkSession) session));
+  private static void shareTables(Hooks hooks) {
+    hooks.extensions().injectPlannerStrategy(session -> new IcebergCommits());
+    hooks.beforeExecution(RecordUserInTableFormats::new);
+    hooks.beforeExecution(KeepOwnerOnReplace::new);
+    hooks.beforeExecution(RefuseHiddenWrites::new);
     // AddTableLocks must come before the rules below. It hides the command in a wrapper until the
     // locks are taken, so those rules see the command only under its locks.
-    extensions.injectPlanNormalizationRule(session -> new AddTableLocks((SparkSession) session));
-    extensions.injectPlanNormalizationRule(
-        session -> new RecordVisibleChanges((SparkSession) session));
-    extensions.injectHintResolutionRule(session -> new RecordVisibleChanges.BeforeAnalysis());
-    extensions.injectPlanNormalizationRule(
-        session -> new PassSaveModeToCommit((SparkSession) session));
-    extensions.injectPlanNormalizationRule(session -> new IgnoreCommitProtocolSetting());
-    extensions.injectPlanNormalizationRule(session -> new RefuseHalfWrittenTables());
-    extensions.injectHintResolutionRule(
-        session -> new InvalidateCatalogFunctions((SparkSession) session));
-    extensions.injectHintResolutionRule(
-        session -> new InvalidateStaleTables((SparkSession) session));
-    extensions.injectPostHocResolutionRule(
-        session -> RefreshFileLists.afterAnalysis((SparkSession) session));
-    extensions.injectPlanNormalizationRule(
-        session -> RefreshFileLists.beforeExecution((SparkSession) session));
-    extensions.injectPlanNormalizationRule(
-        session -> new InlineCurrentUser((SparkSession) session));
-    extensions.injectHintResolutionRule(
-        session -> new RefreshCachedSnapshots((SparkSession) session, false));
-    extensions.injectPlanNormalizationRule(
-        session -> new RefreshCachedSnapshots((SparkSession) session, true));
+    hooks.beforeExecution(AddTableLocks::new);
+    hooks.beforeExecution(RecordVisibleChanges::new);
+    hooks.beforeAnalysis(session -> new RecordVisibleChanges.BeforeAnalysis());
+    hooks.beforeExecution(PassSaveModeToCommit::new);
+    hooks.beforeExecution(session -> new IgnoreCommitProtocolSetting());
+    hooks.beforeExecution(session -> new RefuseHalfWrittenTables());
+    hooks.beforeAnalysis(InvalidateCatalogFunctions::new);
+    hooks.beforeAnalysis(InvalidateStaleTables::new);
+    hooks.afterAnalysis(RefreshFileLists::afterAnalysis);
+    hooks.beforeExecution(RefreshFileLists::beforeExecution);
+    hooks.beforeExecution(InlineCurrentUser::new);
+    hooks.beforeAnalysis(session -> new RefreshCachedSnapshots(session, false));
+    hooks.beforeExecution(session -> new RefreshCachedSnapshots(session, true));
     // This rule comes last, because it must see the same final plan that Spark looks up in its
     // cache.
-    extensions.injectPlanNormalizationRule(
-        session -> new RefreshStaleCacheEntries((SparkSession) session));
+    hooks.beforeExecution(RefreshStaleCacheEntries::new);
   }
 }

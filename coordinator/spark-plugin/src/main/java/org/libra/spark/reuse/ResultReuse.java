@@ -2,27 +2,21 @@ package org.libra.spark.reuse;
 
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.function.Consumer;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ReleaseExecuteRequest;
 import org.apache.spark.connect.proto.ReleaseSessionRequest;
-import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.execution.SparkPlan;
-import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.Hooks;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
@@ -30,8 +24,6 @@ import org.libra.spark.protocol.ReuseMessages;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
-import scala.collection.immutable.Seq;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Connects each {@link KeyedQuery} to its requests and to Spark's planning. The plug-in stores no
@@ -46,29 +38,20 @@ public final class ResultReuse {
   private ResultReuse() {}
 
   /** Installs the hooks. They must come after all rules that change plans. */
-  public static void install(SparkSessionExtensions extensions) {
+  public static void install(Hooks hooks) {
     // Spark sends the schema right after the analysis. So the decision is made in the parser.
-    extensions.injectParser((session, parser) -> wrapParser(parser, (SparkSession) session));
-    extensions.injectHintResolutionRule(
-        session -> observer(plan -> current().ifPresent(KeyedQuery::throwIfFailed)));
-    extensions.injectPlanNormalizationRule(
+    hooks.wrapParser(ResultReuse::wrapParser);
+    hooks.beforeAnalysis(
+        session -> Hooks.observer(plan -> current().ifPresent(KeyedQuery::throwIfFailed)));
+    hooks.beforeExecution(
         session ->
-            observer(
+            Hooks.observer(
                 plan -> {
                   watchSettings(plan);
                   current().ifPresent(query -> query.onNormalized(plan));
                 }));
-    extensions.injectPlannerStrategy(
-        session ->
-            new SparkStrategy() {
-              @Override
-              public Seq<SparkPlan> apply(LogicalPlan plan) {
-                if (plan instanceof ReturnAnswer) {
-                  current().ifPresent(query -> query.onOptimized(plan));
-                }
-                return CollectionConverters.asScala(List.<SparkPlan>of()).toList();
-              }
-            });
+    hooks.afterOptimization(
+        (plan, session) -> current().ifPresent(query -> query.onOptimized(plan)));
   }
 
   /** Call this for each Spark Connect request, before Spark gets it. */
@@ -148,16 +131,5 @@ public final class ResultReuse {
             query.onSettingChanged();
           }
         });
-  }
-
-  /** Returns a rule that changes nothing. */
-  private static Rule<LogicalPlan> observer(Consumer<LogicalPlan> look) {
-    return new Rule<>() {
-      @Override
-      public LogicalPlan apply(LogicalPlan plan) {
-        look.accept(plan);
-        return plan;
-      }
-    };
   }
 }

@@ -12,12 +12,9 @@ import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
-import org.apache.spark.sql.execution.SparkPlan;
-import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Errors;
@@ -33,8 +30,6 @@ import org.libra.spark.settings.SettingRules;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 import org.libra.spark.usage.OperationTracker;
 import org.sparkproject.connect.grpc.ServerCall;
-import scala.collection.immutable.Seq;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Refuses plans whose user lacks a right, and records the tables that each operation uses.
@@ -88,22 +83,15 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   }
 
   /**
-   * Returns a planner strategy that only checks the rights for the subquery of a {@code TIMESTAMP
-   * AS OF}. A rule cannot do this: Spark 4.1 runs the subquery during analysis, and the planner is
-   * the only extension point that sees it.
+   * Checks the rights for the subquery of a {@code TIMESTAMP AS OF}. A rule cannot do this: Spark
+   * 4.1 runs the subquery during analysis, and the planner is the only extension point that sees
+   * it.
    */
-  public static SparkStrategy timeTravelCheckStrategy(SparkSession session) {
-    return new SparkStrategy() {
-      @Override
-      public Seq<SparkPlan> apply(LogicalPlan plan) {
-        if (plan instanceof ReturnAnswer
-            && Grants.current().requiresRightsCheck(Caller.current())
-            && CallStack.isInTimeTravelSubquery()) {
-          checkAnalyzedPlan(plan, session);
-        }
-        return CollectionConverters.asScala(List.<SparkPlan>of()).toList();
-      }
-    };
+  public static void checkTimeTravelSubquery(LogicalPlan plan, SparkSession session) {
+    if (Grants.current().requiresRightsCheck(Caller.current())
+        && CallStack.isInTimeTravelSubquery()) {
+      checkAnalyzedPlan(plan, session);
+    }
   }
 
   /**
