@@ -1,13 +1,19 @@
 package org.libra.spark.common;
 
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
-/** Finds the catalogs of a session. */
+/** Finds the catalogs of a session, and converts between the forms of their names. */
 public final class Catalogs {
   public static final String SESSION_CATALOG = "spark_catalog";
 
@@ -25,5 +31,34 @@ public final class Catalogs {
       }
     }
     return names;
+  }
+
+  /** Returns the catalog with this name. Throws Spark's error if there is none. */
+  public static CatalogPlugin get(String name, SparkSession session) {
+    return session.sessionState().catalogManager().catalog(name);
+  }
+
+  /** Returns the parts of a table's name, starting with the catalog. */
+  public static List<String> fullName(CatalogPlugin catalog, Identifier table) {
+    List<String> name = new ArrayList<>(List.of(catalog.name()));
+    name.addAll(List.of(table.namespace()));
+    name.add(table.name());
+    return name;
+  }
+
+  /** Returns the name of a table within its catalog. */
+  public static Identifier identifier(List<String> fullName) {
+    int last = fullName.size() - 1;
+    return Identifier.of(fullName.subList(1, last).toArray(String[]::new), fullName.get(last));
+  }
+
+  /** Returns the name of a schema within its catalog. */
+  public static String[] namespace(List<String> fullName) {
+    return fullName.stream().skip(1).toArray(String[]::new);
+  }
+
+  /** Returns the name of a table in the form that Spark's own catalog takes. */
+  public static TableIdentifier inMetastore(Identifier table) {
+    return new TableIdentifier(table.name(), Option.apply(table.namespace()[0]));
   }
 }

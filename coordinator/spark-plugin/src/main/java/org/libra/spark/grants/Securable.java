@@ -6,6 +6,7 @@ import java.util.Locale;
 import java.util.StringJoiner;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
@@ -40,10 +41,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
   }
 
   public static Securable table(CatalogPlugin catalog, Identifier identifier, String owner) {
-    List<String> name = new ArrayList<>(List.of(catalog.name()));
-    name.addAll(List.of(identifier.namespace()));
-    name.add(identifier.name());
-    return catalogObject(Kind.TABLE, name, owner);
+    return catalogObject(Kind.TABLE, Catalogs.fullName(catalog, identifier), owner);
   }
 
   /**

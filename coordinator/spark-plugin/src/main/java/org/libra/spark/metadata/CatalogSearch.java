@@ -16,7 +16,6 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.util.QuotingUtils;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
@@ -35,7 +34,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * from SHOW statements, so users get only those that their rights let them see.
  */
 final class CatalogSearch {
-  static final String SESSION_CATALOG = "spark_catalog";
 
   private static final Logger LOG = LoggerFactory.getLogger(CatalogSearch.class);
 
@@ -112,18 +110,18 @@ final class CatalogSearch {
     for (String catalog : catalogs()) {
       Set<String> names = new TreeSet<>();
       try {
-        if (plugin(catalog) instanceof SupportsNamespaces namespaces) {
+        if (Catalogs.get(catalog, session) instanceof SupportsNamespaces namespaces) {
           for (String[] name : namespaces.listNamespaces()) {
             names.add(name[0]);
           }
         }
       } catch (Exception error) {
-        if (catalog.equals(SESSION_CATALOG) || catalogs().size() == 1) {
+        if (catalog.equals(Catalogs.SESSION_CATALOG) || catalogs().size() == 1) {
           throw error;
         }
         LOG.warn("The list of all catalogs leaves out {}: {}", catalog, error.toString());
       }
-      if (catalog.equals(SESSION_CATALOG)) {
+      if (catalog.equals(Catalogs.SESSION_CATALOG)) {
         names.add(sessionCatalog.globalTempDatabase());
       }
       names.stream()
@@ -136,7 +134,7 @@ final class CatalogSearch {
   List<Relation> relations() throws AnalysisException {
     List<Relation> found = new ArrayList<>();
     for (Schema schema : schemas()) {
-      if (!schema.catalog().equals(SESSION_CATALOG)) {
+      if (!schema.catalog().equals(Catalogs.SESSION_CATALOG)) {
         addOfOtherCatalog(schema, found);
       } else if (schema.name().equals(sessionCatalog.globalTempDatabase())) {
         for (String name : matching(sessionCatalog.globalTempViewManager().listViewNames("*"))) {
@@ -203,7 +201,7 @@ final class CatalogSearch {
   }
 
   private Relation load(Schema schema, String name) {
-    TableCatalog catalog = (TableCatalog) plugin(schema.catalog());
+    TableCatalog catalog = (TableCatalog) Catalogs.get(schema.catalog(), session);
     Optional<Table> table =
         details(name, () -> catalog.loadTable(Identifier.of(new String[] {schema.name()}, name)));
     return new Relation(
@@ -239,9 +237,5 @@ final class CatalogSearch {
     return CollectionConverters.asJava(names).stream()
         .filter(it -> matches(listing.name(), it))
         .toList();
-  }
-
-  private CatalogPlugin plugin(String catalog) {
-    return session.sessionState().catalogManager().catalog(catalog);
   }
 }

@@ -18,6 +18,7 @@ import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.NumericType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.metadata.CatalogSearch.Relation;
 import org.libra.spark.metadata.CatalogSearch.Schema;
@@ -161,7 +162,7 @@ public final class JdbcMetadata {
   private void addFunctions() throws AnalysisException {
     boolean isFirst = true;
     for (Schema schema : search.schemas()) {
-      if (!schema.catalog().equals(CatalogSearch.SESSION_CATALOG)
+      if (!schema.catalog().equals(Catalogs.SESSION_CATALOG)
           || !session.sessionState().catalog().databaseExists(schema.name())) {
         continue;
       }

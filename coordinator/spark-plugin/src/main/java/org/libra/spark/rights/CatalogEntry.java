@@ -14,11 +14,11 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.TableChange;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Securable;
-import scala.Option;
 
 /**
  * A schema, table or view, and the place where its catalog stores the owner. Checks no rights.
@@ -36,10 +36,10 @@ public record CatalogEntry(
 
   /** Reads an entry. Throws Spark's own error if there is no such object. */
   public static CatalogEntry load(Securable object, SparkSession session) {
-    CatalogPlugin catalog = session.sessionState().catalogManager().catalog(object.name().get(0));
+    CatalogPlugin catalog = Catalogs.get(object.name().get(0), session);
     try {
       if (object.kind() == Securable.Kind.SCHEMA) {
-        ((SupportsNamespaces) catalog).loadNamespaceMetadata(namespace(object));
+        ((SupportsNamespaces) catalog).loadNamespaceMetadata(Catalogs.namespace(object.name()));
         return new CatalogEntry(
             object,
             catalog,
@@ -50,9 +50,7 @@ public record CatalogEntry(
       Identifier table = CatalogLookupResult.spelled(catalog, object);
       SessionCatalog metastore = session.sessionState().catalog();
       if (TableObjects.isInMetastore(catalog, table, metastore)) {
-        CatalogTable record =
-            metastore.getTableRawMetadata(
-                new TableIdentifier(table.name(), Option.apply(table.namespace()[0])));
+        CatalogTable record = metastore.getTableRawMetadata(Catalogs.inMetastore(table));
         return new CatalogEntry(object, catalog, table, record, TableObjects.owner(record));
       }
       String owner = CatalogLookupResult.ownerOfTable(catalog, table, session);
@@ -79,7 +77,7 @@ public record CatalogEntry(
       if (table == null) {
         ((SupportsNamespaces) catalog)
             .alterNamespace(
-                namespace(object),
+                Catalogs.namespace(object.name()),
                 NamespaceChange.setProperty(RecordSchemaOwner.OWNER, user),
                 NamespaceChange.setProperty(SupportsNamespaces.PROP_OWNER, user));
       } else if (inMetastore != null && !TableObjects.isIcebergTableOrView(inMetastore)) {
@@ -123,10 +121,6 @@ public record CatalogEntry(
             metastore.alterTable(
                 CaseClass.copy(metastore.getTableRawMetadata(name), "owner", user)));
     PresentOwners.forget();
-  }
-
-  private static String[] namespace(Securable schema) {
-    return schema.name().stream().skip(1).toArray(String[]::new);
   }
 
   private static RuntimeException unsupported(String message) {

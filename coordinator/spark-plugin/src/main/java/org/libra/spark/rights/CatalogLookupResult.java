@@ -12,11 +12,11 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.GrantMessages;
-import scala.Option;
 
 /**
  * Says whether the table, schema or catalog in a grant exists, and who owns it. Libra stores only
@@ -26,7 +26,6 @@ import scala.Option;
  * @param owners the owners of the object and of its schema. Each is given as an {@code OWN} grant
  */
 public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
-  private static final String SPARK_CATALOG = "spark_catalog";
 
   public static CatalogLookupResult lookUp(Securable object, SparkSession session) {
     if (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE) {
@@ -36,11 +35,11 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
     if (!session.sessionState().catalogManager().isCatalogRegistered(name.get(0))) {
       return new CatalogLookupResult(false, List.of());
     }
-    CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
+    CatalogPlugin catalog = Catalogs.get(name.get(0), session);
     boolean isTable = object.kind() == Securable.Kind.TABLE;
     Securable schema = isTable ? object.parent() : object;
-    String[] namespace = schema.name().stream().skip(1).toArray(String[]::new);
-    if (name.get(0).equals(SPARK_CATALOG) && namespace.length > 1) {
+    String[] namespace = Catalogs.namespace(schema.name());
+    if (name.get(0).equals(Catalogs.SESSION_CATALOG) && namespace.length > 1) {
       return new CatalogLookupResult(false, List.of());
     }
     List<Grants.Grant> owners = new ArrayList<>();
@@ -73,8 +72,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
   static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
     if (TableObjects.isInMetastore(catalog, table, session.sessionState().catalog())) {
-      return ownerOfTable(
-          new TableIdentifier(table.name(), Option.apply(table.namespace()[0])), session);
+      return ownerOfTable(Catalogs.inMetastore(table), session);
     }
     if (catalog instanceof ViewCatalog views && views.viewExists(table)) {
       return TableObjects.ownerOfView(views, table);
@@ -96,10 +94,8 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
    */
   static Identifier spelled(CatalogPlugin catalog, Securable object)
       throws NoSuchNamespaceException {
-    List<String> name = object.name();
-    String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
-    Identifier table = Identifier.of(namespace, name.get(name.size() - 1));
-    if (catalog.name().equals(SPARK_CATALOG)
+    Identifier table = Catalogs.identifier(object.name());
+    if (catalog.name().equals(Catalogs.SESSION_CATALOG)
         || !(catalog instanceof TableCatalog tables)
         || tables.tableExists(table)) {
       return table;

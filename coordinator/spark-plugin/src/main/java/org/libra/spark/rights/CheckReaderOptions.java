@@ -5,7 +5,6 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Set;
 import org.apache.spark.sql.AnalysisException;
-import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
@@ -18,7 +17,6 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
-import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -75,8 +73,7 @@ public final class CheckReaderOptions extends Rule<LogicalPlan> {
     }
     CatalogTable table;
     try {
-      table =
-          catalog.getTableRawMetadata(new TableIdentifier(name.get(2), Option.apply(name.get(1))));
+      table = catalog.getTableRawMetadata(Catalogs.inMetastore(Catalogs.identifier(name)));
     } catch (AnalysisException missing) {
       // The analysis reports that.
       return;

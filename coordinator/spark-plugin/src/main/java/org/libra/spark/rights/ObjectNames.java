@@ -23,8 +23,7 @@ public final class ObjectNames {
   }
 
   public Securable schema(List<String> name) {
-    boolean isInOther = name.size() > 1 && catalogs.isCatalogRegistered(name.get(0));
-    return Securable.catalogObject(Securable.Kind.SCHEMA, isInOther ? name : inCurrent(name), null);
+    return Securable.catalogObject(Securable.Kind.SCHEMA, inCatalog(name), null);
   }
 
   public Securable table(List<String> name) {

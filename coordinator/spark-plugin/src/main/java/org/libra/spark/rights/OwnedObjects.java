@@ -69,8 +69,7 @@ public final class OwnedObjects {
   }
 
   private void searchCatalog(String name) throws Exception {
-    if (session.sessionState().catalogManager().catalog(name)
-        instanceof SupportsNamespaces catalog) {
+    if (Catalogs.get(name, session) instanceof SupportsNamespaces catalog) {
       for (String[] namespace : catalog.listNamespaces()) {
         searchSchema(catalog, namespace);
       }

@@ -36,8 +36,7 @@ public final class PresentOwners {
         planned,
         planned.owner(),
         () -> {
-          CatalogPlugin catalog =
-              session.sessionState().catalogManager().catalog(planned.name().get(0));
+          CatalogPlugin catalog = Catalogs.get(planned.name().get(0), session);
           String owner =
               CatalogLookupResult.ownerOfTable(
                   catalog, CatalogLookupResult.spelled(catalog, planned), session);

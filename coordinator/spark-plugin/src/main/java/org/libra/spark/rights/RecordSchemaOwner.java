@@ -7,7 +7,6 @@ import org.apache.spark.sql.catalyst.plans.logical.CreateNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.execution.command.CreateDatabaseCommand;
 import org.libra.spark.common.Catalogs;
@@ -48,13 +47,10 @@ public final class RecordSchemaOwner extends Rule<LogicalPlan> {
   static String ownerOf(Securable schema, SparkSession session) {
     List<String> name = schema.name();
     try {
-      CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
-      if (!(catalog instanceof SupportsNamespaces)) {
+      if (!(Catalogs.get(name.get(0), session) instanceof SupportsNamespaces catalog)) {
         return null;
       }
-      String[] namespace = name.subList(1, name.size()).toArray(String[]::new);
-      Map<String, String> properties =
-          ((SupportsNamespaces) catalog).loadNamespaceMetadata(namespace);
+      Map<String, String> properties = catalog.loadNamespaceMetadata(Catalogs.namespace(name));
       return properties.getOrDefault(OWNER, properties.get(SupportsNamespaces.PROP_OWNER));
     } catch (Exception notThere) {
       return null;

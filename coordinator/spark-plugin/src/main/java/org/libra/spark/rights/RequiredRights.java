@@ -57,6 +57,7 @@ import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
 import org.apache.spark.sql.sources.DataSourceRegister;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
@@ -630,7 +631,7 @@ public final class RequiredRights {
         String current =
             String.join(".", session.sessionState().catalogManager().currentNamespace());
         String schema = table.database().getOrElse(() -> current);
-        named(List.of("spark_catalog", schema, table.table()), demand, caller);
+        named(List.of(Catalogs.SESSION_CATALOG, schema, table.table()), demand, caller);
         if (PathRights.hasKnownLocation(schema)) {
           // A name such as parquet.`x` may also mean the relative path x.
           paths.addPath(table.table(), caller);
@@ -822,11 +823,11 @@ public final class RequiredRights {
 
   /** Adds the rights for the table or view with this full name. The object need not exist. */
   private void named(List<String> name, Demand demand, Caller caller) {
-    String[] namespace = name.subList(1, name.size() - 1).toArray(String[]::new);
-    CatalogPlugin catalog = session.sessionState().catalogManager().catalog(name.get(0));
+    Identifier identifier = Catalogs.identifier(name);
+    CatalogPlugin catalog = Catalogs.get(name.get(0), session);
     int before = demanded;
     if (catalog instanceof TableCatalog) {
-      named(catalog, Identifier.of(namespace, name.get(name.size() - 1)), demand, caller);
+      named(catalog, identifier, demand, caller);
     }
     if (demanded == before) {
       // The lookup did not find the table, but require the right anyway. A case-sensitive catalog
@@ -843,8 +844,7 @@ public final class RequiredRights {
       return;
     }
     if (TableObjects.isInMetastore(catalog, identifier, catalog())) {
-      String schema = identifier.namespace()[0];
-      identifier(new TableIdentifier(identifier.name(), Option.apply(schema)), demand, "", caller);
+      identifier(Catalogs.inMetastore(identifier), demand, "", caller);
       return;
     }
     Table table = null;
@@ -1029,7 +1029,7 @@ public final class RequiredRights {
   }
 
   private void schema(String name, Demand demand, Caller caller) {
-    schema(List.of("spark_catalog", name), demand, caller);
+    schema(List.of(Catalogs.SESSION_CATALOG, name), demand, caller);
   }
 
   private void schema(List<String> name, Demand demand, Caller caller) {
@@ -1058,7 +1058,7 @@ public final class RequiredRights {
   private static Securable named(TableIdentifier table, String owner) {
     List<String> name =
         List.of(
-            table.catalog().getOrElse(() -> "spark_catalog"),
+            table.catalog().getOrElse(() -> Catalogs.SESSION_CATALOG),
             table.database().get(),
             table.table());
     return Securable.catalogObject(Securable.Kind.TABLE, name, owner);

@@ -13,6 +13,7 @@ import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.apache.spark.sql.connector.write.RowLevelOperationTable;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Securable;
 import scala.Option;
@@ -76,11 +77,10 @@ final class TableObjects {
    * {@code spark_catalog}, it can have tables that the metastore does not know.
    */
   static boolean isInMetastore(CatalogPlugin catalog, Identifier name, SessionCatalog metastore) {
-    return catalog.name().equals("spark_catalog")
+    return catalog.name().equals(Catalogs.SESSION_CATALOG)
         && name.namespace().length == 1
         && (!TableFormats.isIcebergObject(catalog)
-            || metastore.tableExists(
-                new TableIdentifier(name.name(), Option.apply(name.namespace()[0]))));
+            || metastore.tableExists(Catalogs.inMetastore(name)));
   }
 
   /**

@@ -13,6 +13,7 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.util.Utils;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.protocol.Json;
 import scala.Tuple2;
 
@@ -24,7 +25,6 @@ import scala.Tuple2;
  * server would read and write other tables.
  */
 public final class CatalogId {
-  private static final String SESSION_CATALOG = "spark_catalog";
 
   /** Matches a database that lives inside the server's process. */
   private static final Pattern EMBEDDED = Pattern.compile("jdbc:derby:(?!//)|:mem(ory)?:|InMemory");
@@ -46,8 +46,8 @@ public final class CatalogId {
     }
     // The plug-in adds this setting at the server's first call.
     parts.keySet().removeIf(key -> key.endsWith(".cache-enabled"));
-    parts.put(SESSION_CATALOG + ".metastore", metastore(conf, hadoop));
-    String catalog = conf.get("spark.sql.defaultCatalog", SESSION_CATALOG);
+    parts.put(Catalogs.SESSION_CATALOG + ".metastore", metastore(conf, hadoop));
+    String catalog = conf.get("spark.sql.defaultCatalog", Catalogs.SESSION_CATALOG);
     for (Map.Entry<String, String> part : parts.entrySet()) {
       if ((part.getKey() + ".").startsWith(catalog + ".")
           && EMBEDDED.matcher(part.getValue()).find()) {

@@ -1,8 +1,6 @@
 package org.libra.spark.tables;
 
 import java.net.URI;
-import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
 import org.apache.hadoop.fs.Path;
@@ -30,6 +28,7 @@ import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationComm
 import org.apache.spark.sql.execution.datasources.RefreshResource;
 import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.CallStack;
@@ -231,12 +230,10 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
       addTable(new TableIdentifier(table.table(), schema), true, locked);
     }
     for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
-      List<String> parts = new ArrayList<>(List.of(resolved.catalog().name()));
-      parts.addAll(Arrays.asList(resolved.identifier().namespace()));
-      parts.add(resolved.identifier().name());
+      List<String> parts = Catalogs.fullName(resolved.catalog(), resolved.identifier());
       locked.needs(name(parts), true);
-      if (parts.size() == 3 && parts.get(0).equals("spark_catalog")) {
-        locked.changes(new TableIdentifier(parts.get(2), Option.apply(parts.get(1))));
+      if (parts.size() == 3 && parts.get(0).equals(Catalogs.SESSION_CATALOG)) {
+        locked.changes(Catalogs.inMetastore(resolved.identifier()));
       }
     }
   }
@@ -264,7 +261,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
   private String name(TableIdentifier table) {
     return name(
         List.of(
-            table.catalog().getOrElse(() -> "spark_catalog"),
+            table.catalog().getOrElse(() -> Catalogs.SESSION_CATALOG),
             table.database().getOrElse(() -> catalog().getCurrentDatabase()),
             table.table()));
   }

@@ -1,6 +1,5 @@
 package org.libra.spark.tables;
 
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
@@ -16,6 +15,7 @@ import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.compat.PrivateMembers;
 import scala.jdk.javaapi.CollectionConverters;
@@ -86,9 +86,7 @@ public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
   }
 
   private void cacheAgain(DataSourceV2Relation table, CacheManager cache) {
-    List<String> name = new ArrayList<>(List.of(table.catalog().get().name()));
-    name.addAll(List.of(table.identifier().get().namespace()));
-    name.add(table.identifier().get().name());
+    List<String> name = Catalogs.fullName(table.catalog().get(), table.identifier().get());
     synchronized (RefreshStaleCacheEntries.REBUILD) {
       cache.recacheTableOrView(session, CollectionConverters.asScala(name).toList(), false);
     }
