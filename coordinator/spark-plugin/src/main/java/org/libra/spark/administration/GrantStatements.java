@@ -12,14 +12,13 @@ import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
-import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.OwnStatements;
+import org.libra.spark.common.Plans;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.rights.ObjectNames;
 import org.libra.spark.rights.RightsCheck;
-import scala.collection.immutable.Map$;
 
 /**
  * Adds the following statements to Spark SQL.
@@ -96,7 +95,7 @@ public final class GrantStatements {
           case "REASSIGN" -> reassignOwned();
           default -> grantChange(first.equals("REVOKE"));
         };
-    return new ExternalCommandExecutor(command, first, Map$.MODULE$.empty());
+    return Plans.command(first, command);
   }
 
   private LogicalPlan show() {

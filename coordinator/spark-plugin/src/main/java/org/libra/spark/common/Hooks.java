@@ -14,7 +14,6 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import scala.collection.immutable.Seq;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * The points of Spark's planning at which the plug-in adds code. Each session creates its own
@@ -50,7 +49,7 @@ public record Hooks(SparkSessionExtensions extensions) {
                 if (plan instanceof ReturnAnswer) {
                   observer.accept(plan, (SparkSession) session);
                 }
-                return CollectionConverters.asScala(List.<SparkPlan>of()).toList();
+                return Plans.seq(List.of());
               }
             });
   }

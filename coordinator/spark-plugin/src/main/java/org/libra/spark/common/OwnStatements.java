@@ -4,10 +4,7 @@ import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.parser.ParseException;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.connector.ExternalCommandRunner;
-import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.libra.spark.compat.ForwardingProxy;
-import scala.collection.immutable.Map$;
 
 /** Adds statements of the plug-in to Spark's SQL. */
 public final class OwnStatements {
@@ -42,10 +39,10 @@ public final class OwnStatements {
    * because {@code ParserInterface} does not declare this checked exception.
    */
   private static LogicalPlan failing(Exception error) {
-    ExternalCommandRunner runner =
+    return Plans.command(
+        "parse",
         (command, options) -> {
           throw Errors.throwUnchecked(error);
-        };
-    return new ExternalCommandExecutor(runner, "parse", Map$.MODULE$.empty());
+        });
   }
 }

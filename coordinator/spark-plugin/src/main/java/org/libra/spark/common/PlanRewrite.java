@@ -1,10 +1,7 @@
 package org.libra.spark.common;
 
-import java.util.List;
 import java.util.function.UnaryOperator;
-import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import scala.Function1;
-import scala.jdk.javaapi.CollectionConverters;
 import scala.runtime.AbstractPartialFunction;
 
 /**
@@ -16,12 +13,6 @@ public final class PlanRewrite<T> extends AbstractPartialFunction<T, T> {
 
   public PlanRewrite(UnaryOperator<T> rewrite) {
     this.rewrite = rewrite;
-  }
-
-  /** Returns all nodes of a plan and of its subqueries. */
-  public static List<LogicalPlan> allNodes(LogicalPlan plan) {
-    return CollectionConverters.asJava(
-        plan.collectWithSubqueries(new PlanRewrite<LogicalPlan>(node -> node)));
   }
 
   @Override

@@ -14,6 +14,7 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.tables.ClusterLock;
@@ -21,7 +22,6 @@ import org.libra.spark.tables.TableSettings;
 import scala.Option;
 import scala.Some;
 import scala.collection.immutable.Seq;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Runs each commit to an Iceberg table under a lock, and tells {@link CancellableWrite} when a
@@ -63,7 +63,7 @@ public final class IcebergCommits extends SparkStrategy {
                     CaseClass.copy(plan, WRITE_FIELD, Option.apply(withLock(write.get(), lock)))));
       }
     }
-    return CollectionConverters.asScala(plans).toList();
+    return Plans.seq(plans);
   }
 
   /** Wraps a Write and the BatchWrite that it creates, so that the commit takes the named lock. */

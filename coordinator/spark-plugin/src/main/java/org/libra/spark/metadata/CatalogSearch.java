@@ -23,6 +23,7 @@ import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.Plans;
 import org.libra.spark.protocol.Listing;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -148,7 +149,7 @@ final class CatalogSearch {
                 .map(it -> new TableIdentifier(it, Option.apply(schema.name())))
                 .toList();
         sessionCatalog
-            .getTablesByName(CollectionConverters.asScala(names).toList())
+            .getTablesByName(Plans.seq(names))
             .foreach(it -> found.add(relation(schema, it)));
       }
     }

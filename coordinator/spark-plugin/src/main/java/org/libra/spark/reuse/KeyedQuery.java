@@ -19,7 +19,7 @@ import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.locks.LockRegistries;
@@ -173,7 +173,7 @@ final class KeyedQuery {
 
   /** Rows in Spark's cache can be older than the files of their table. */
   private static void refuseCachedRows(LogicalPlan plan) {
-    if (PlanRewrite.allNodes(plan).stream().anyMatch(InMemoryRelation.class::isInstance)) {
+    if (Plans.allNodes(plan).stream().anyMatch(InMemoryRelation.class::isInstance)) {
       throw new NotReusable("it reads rows from Spark's cache");
     }
   }

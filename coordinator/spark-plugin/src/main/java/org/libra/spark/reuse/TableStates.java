@@ -8,27 +8,23 @@ import java.util.TreeSet;
 import java.util.function.Supplier;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
-import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
 import org.apache.spark.sql.execution.datasources.FileIndex;
-import org.apache.spark.sql.execution.datasources.FileStatusWithMetadata;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.InMemoryFileIndex;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
-import org.apache.spark.sql.execution.datasources.PartitionDirectory;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.locks.FolderVersions;
 import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.tables.Folders;
-import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -39,8 +35,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * plug-in. The files alone miss a file that is replaced within one tick of the file system's clock.
  */
 final class TableStates {
-  private static final Seq<Expression> NO_FILTERS =
-      CollectionConverters.asScala(List.<Expression>of()).toList();
 
   /** With these options, the rows depend on more than the files: on luck, or on another file. */
   private static final Set<String> UNSAFE_OPTIONS =
@@ -152,15 +146,14 @@ final class TableStates {
 
   private Set<String> filesOf(FileIndex index) {
     Set<String> files = new TreeSet<>();
-    for (PartitionDirectory folder :
-        CollectionConverters.asJava(index.listFiles(NO_FILTERS, NO_FILTERS))) {
-      for (FileStatusWithMetadata file : CollectionConverters.asJava(folder.files())) {
-        access.addFile(file.getPath());
-        files.add(
-            List.of(file.getPath(), file.getLen(), file.getModificationTime(), folder.values())
-                .toString());
-      }
-    }
+    Plans.forEachFile(
+        index,
+        (file, partition) -> {
+          access.addFile(file.getPath());
+          files.add(
+              List.of(file.getPath(), file.getLen(), file.getModificationTime(), partition)
+                  .toString());
+        });
     return files;
   }
 
@@ -186,7 +179,7 @@ final class TableStates {
       return "";
     }
     Set<String> all = new TreeSet<>();
-    for (LogicalPlan node : PlanRewrite.allNodes(optimized.get())) {
+    for (LogicalPlan node : Plans.allNodes(optimized.get())) {
       if (node instanceof LogicalRelation table
           && table.catalogTable().isDefined()
           && table.relation() instanceof HadoopFsRelation relation

@@ -13,19 +13,17 @@ import org.apache.spark.sql.catalyst.plans.logical.ReplaceTableAsSelect;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.Dataset$;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.execution.command.AlterTableSetPropertiesCommand;
 import org.apache.spark.sql.execution.command.AlterTableUnsetPropertiesCommand;
 import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.AlterViewSchemaBindingCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
-import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import scala.collection.immutable.Map$;
 
 /**
  * Preserves the owner of a table or view when another user replaces it.
@@ -68,8 +66,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
             ? CaseClass.copy(
                 replace, "query", new InlineCurrentUser(session).apply(replace.query()))
             : plan;
-    ExternalCommandRunner runner = (name, options) -> runAs(owner, command);
-    return new ExternalCommandExecutor(runner, plan.nodeName(), Map$.MODULE$.empty());
+    return Plans.command(plan.nodeName(), (name, options) -> runAs(owner, command));
   }
 
   static boolean wouldGainRights() {
@@ -106,7 +103,8 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
     if (owner == null || owner.equals(caller)) {
       return alter;
     }
-    ExternalCommandRunner runner =
+    return Plans.command(
+        alter.nodeName(),
         (name, options) -> {
           // Change the owner first, so that the new query never runs with the old owner's rights.
           CatalogEntry.setOwnerInMetastore(view, caller, session);
@@ -120,8 +118,7 @@ public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
               CatalogEntry.setOwnerInMetastore(view, owner, session);
             }
           }
-        };
-    return new ExternalCommandExecutor(runner, alter.nodeName(), Map$.MODULE$.empty());
+        });
   }
 
   /** Returns the owner of the table or view that a command replaces; null if there is none. */

@@ -58,7 +58,7 @@ import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRe
 import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
 import org.apache.spark.sql.sources.DataSourceRegister;
 import org.libra.spark.common.Catalogs;
-import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
 import org.libra.spark.compat.Reflection;
@@ -389,7 +389,7 @@ public final class RequiredRights {
         .forEach(
             (key, value) -> {
               if (SessionSettings.judge(key, value, session).access() == SettingRules.Access.LOCKED
-                  && PlanRewrite.allNodes(view.child()).stream()
+                  && Plans.allNodes(view.child()).stream()
                       .anyMatch(
                           it ->
                               it instanceof View inner

@@ -35,6 +35,7 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SqlSearchPath;
@@ -215,14 +216,12 @@ final class SessionObjects {
           SqlSearchPath.set(catalogs(), isRemoval ? null : Json.read(definition, String[][].class));
       case "variable" -> {
         if (isRemoval) {
-          catalogs()
-              .tempVariableManager()
-              .remove(CollectionConverters.asScala(List.of(name)).toSeq());
+          catalogs().tempVariableManager().remove(Plans.seq(List.of(name)));
         } else {
           catalogs()
               .tempVariableManager()
               .create(
-                  CollectionConverters.asScala(List.of(name)).toSeq(),
+                  Plans.seq(List.of(name)),
                   variable(Json.read(definition, SessionObjectFormats.Variable.class)),
                   true);
         }
@@ -310,7 +309,7 @@ final class SessionObjects {
     Map<String, Object> fields = new HashMap<>();
     fields.put("identifier", new FunctionIdentifier(name));
     fields.put("className", SQL_FUNCTION);
-    fields.put("resources", CollectionConverters.asScala(List.of(text)).toSeq());
+    fields.put("resources", Plans.seq(List.of(text)));
     CatalogFunction stored = CaseClass.create(CatalogFunction.class, fields);
     SQLFunction function =
         SQLFunction.fromCatalogFunction(stored, session.sessionState().sqlParser());

@@ -9,9 +9,9 @@ import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationComm
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.tables.AddTableLocks;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Refuses to add files to a folder that a streaming query has written. Queries read only the files
@@ -58,7 +58,7 @@ public final class RefuseHiddenWrites extends Rule<LogicalPlan> {
     // Spark has looked for the log when it resolved the table. Most inserts need no second look.
     return insert.fileIndex().forall(MetadataLogFileIndex.class::isInstance)
         && FileStreamSink.hasMetadata(
-            CollectionConverters.asScala(List.of(insert.outputPath().toString())).toList(),
+            Plans.seq(List.of(insert.outputPath().toString())),
             session.sessionState().newHadoopConfWithOptions(insert.options()),
             session.sessionState().conf());
   }

@@ -17,12 +17,10 @@ import org.apache.spark.sql.catalyst.plans.logical.Union;
 import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.DDLUtils;
-import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.datasources.RefreshResource;
@@ -30,12 +28,11 @@ import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
 import scala.Option;
 import scala.Product;
-import scala.collection.immutable.Map$;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -86,17 +83,18 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
     if (locked.changesNothing() || isExplained()) {
       return plan;
     }
-    return new ExternalCommandExecutor(locked, plan.nodeName(), Map$.MODULE$.empty());
+    return Plans.command(plan.nodeName(), locked);
   }
 
   /** Changes a table's entry in the catalog, while no other statement alters or drops the table. */
   public static void runLocked(List<String> table, SparkSession session, Runnable change) {
-    ExternalCommandRunner runner =
-        (name, options) -> {
-          change.run();
-          return new String[0];
-        };
-    LogicalPlan plan = new ExternalCommandExecutor(runner, "ALTER", Map$.MODULE$.empty());
+    LogicalPlan plan =
+        Plans.command(
+            "ALTER",
+            (name, options) -> {
+              change.run();
+              return new String[0];
+            });
     LockedCommand locked = new LockedCommand(session, plan);
     locked.needs(name(table), true);
     locked.publishesAtOnce();
@@ -211,7 +209,7 @@ public final class AddTableLocks extends Rule<LogicalPlan> {
       return;
     }
     Path folder = new Path(table.location());
-    for (LogicalPlan node : PlanRewrite.allNodes(query)) {
+    for (LogicalPlan node : Plans.allNodes(query)) {
       FileIndex list = RefreshFileLists.listOf(node);
       if (list != null && list.rootPaths().exists(root -> Folders.isSameOrAncestor(folder, root))) {
         throw Errors.throwUnchecked(

@@ -13,12 +13,12 @@ import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.common.Plans;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.ForwardingServerCall.SimpleForwardingServerCall;
 import org.sparkproject.connect.grpc.ServerCall;
 import scala.Tuple2;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Ignores a session's attempt to set the commit protocol to Spark's default, and returns a warning.
@@ -69,8 +69,7 @@ public final class IgnoreCommitProtocolSetting extends Rule<LogicalPlan> {
       return plan;
     }
     return LocalRelation.fromExternalRows(
-        set.output(),
-        CollectionConverters.asScala(List.of(RowFactory.create(setting._1(), NOTE))).toList());
+        set.output(), Plans.seq(List.of(RowFactory.create(setting._1(), NOTE))));
   }
 
   /** Wraps a Spark Connect call, and adds a warning to its response for each ignored setting. */

@@ -16,9 +16,8 @@ import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
 import org.libra.spark.common.Catalogs;
-import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Keeps statements from reading an old snapshot of an Iceberg table.
@@ -44,7 +43,7 @@ public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
       return plan;
     }
     Set<String> names = new TreeSet<>(String.CASE_INSENSITIVE_ORDER);
-    for (LogicalPlan node : PlanRewrite.allNodes(plan)) {
+    for (LogicalPlan node : Plans.allNodes(plan)) {
       if (node instanceof UnresolvedRelation table) {
         names.add(table.multipartIdentifier().last());
       } else if (node instanceof DataSourceV2Relation table && followsCatalog(table)) {
@@ -53,7 +52,7 @@ public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
     }
     boolean isCached = false;
     for (CachedData cached : PrivateMembers.cachedData(cache)) {
-      for (LogicalPlan node : PlanRewrite.allNodes(cached.plan())) {
+      for (LogicalPlan node : Plans.allNodes(cached.plan())) {
         if (node instanceof DataSourceV2Relation table
             && followsCatalog(table)
             && names.contains(table.identifier().get().name())) {
@@ -88,7 +87,7 @@ public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
   private void cacheAgain(DataSourceV2Relation table, CacheManager cache) {
     List<String> name = Catalogs.fullName(table.catalog().get(), table.identifier().get());
     synchronized (RefreshStaleCacheEntries.REBUILD) {
-      cache.recacheTableOrView(session, CollectionConverters.asScala(name).toList(), false);
+      cache.recacheTableOrView(session, Plans.seq(name), false);
     }
   }
 }

@@ -12,7 +12,6 @@ import java.util.stream.Stream;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
-import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
@@ -30,11 +29,11 @@ import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.tables.TableVersions.Version;
 import scala.Option;
-import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Refreshes stale file lists, so that each statement sees the files that exist when it begins.
@@ -310,7 +309,7 @@ public final class RefreshFileLists extends Rule<LogicalPlan> {
         && files.partitionSchema().nonEmpty()
         && table.catalogTable().exists(DDLUtils::isHiveTable)) {
       return new CatalogFileIndex(session, table.catalogTable().get(), old.sizeInBytes())
-          .filterPartitions(CollectionConverters.asScala(List.<Expression>of()).toList());
+          .filterPartitions(Plans.seq(List.of()));
     }
     return null;
   }

@@ -9,6 +9,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.IntStream;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
@@ -17,7 +18,6 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
-import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.rules.Rule;
@@ -26,18 +26,15 @@ import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.columnar.CachedRDDBuilder;
 import org.apache.spark.sql.execution.datasources.FileIndex;
-import org.apache.spark.sql.execution.datasources.FileStatusWithMetadata;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
-import org.apache.spark.sql.execution.datasources.PartitionDirectory;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.TableFormats;
 import scala.Option;
-import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -128,8 +125,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
       // One cache entry can read from another. So remove all stale entries first. Then add them
       // back, smallest plan first, so that each entry is added after those that it reads.
       entries.forEach(entry -> cache.uncacheQuery(session, entry.cached().plan(), false));
-      entries.sort(
-          Comparator.comparingInt(entry -> PlanRewrite.allNodes(entry.cached().plan()).size()));
+      entries.sort(Comparator.comparingInt(entry -> Plans.allNodes(entry.cached().plan()).size()));
       entries.forEach(entry -> cacheAgain(entry, cache));
     }
     return plan;
@@ -151,7 +147,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
    */
   private List<Entry> outdated(LogicalPlan plan, CacheManager cache) {
     List<LogicalPlan> parts =
-        PlanRewrite.allNodes(plan).stream().filter(node -> !(node instanceof Command)).toList();
+        Plans.allNodes(plan).stream().filter(node -> !(node instanceof Command)).toList();
     List<Entry> outdated = new ArrayList<>();
     for (CachedData cached : PrivateMembers.cachedData(cache)) {
       if (parts.stream().anyMatch(part -> part.sameResult(cached.plan()))) {
@@ -169,7 +165,7 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   /** Returns one fingerprint for each file source of the plan. */
   private List<String> fingerprints(LogicalPlan plan) {
     List<String> fingerprints = new ArrayList<>();
-    for (LogicalPlan node : PlanRewrite.allNodes(plan)) {
+    for (LogicalPlan node : Plans.allNodes(plan)) {
       FileIndex list = RefreshFileLists.listOf(node);
       if (list != null) {
         TableVersions.Version version = TableVersions.of(node, session);
@@ -190,15 +186,9 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
   }
 
   private static long hash(FileIndex list) {
-    Seq<Expression> noFilters = CollectionConverters.asScala(List.<Expression>of()).toList();
-    long sum = 0;
-    for (PartitionDirectory partition :
-        CollectionConverters.asJava(list.listFiles(noFilters, noFilters))) {
-      for (FileStatusWithMetadata file : CollectionConverters.asJava(partition.files())) {
-        sum += hash(file.fileStatus(), partition.values().hashCode());
-      }
-    }
-    return sum;
+    AtomicLong sum = new AtomicLong();
+    Plans.forEachFile(list, (file, partition) -> sum.addAndGet(hash(file, partition.hashCode())));
+    return sum.get();
   }
 
   /** Lists and hashes the files of a Hive table, which has no FileIndex. */

@@ -13,7 +13,7 @@ import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
-import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.locks.LockRegistryClient;
@@ -36,7 +36,7 @@ public final class RefuseHalfWrittenTables extends Rule<LogicalPlan> {
   public LogicalPlan apply(LogicalPlan plan) {
     LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
     List<LogicalPlan> reads =
-        PlanRewrite.allNodes(plan).stream().filter(RefuseHalfWrittenTables::listsFiles).toList();
+        Plans.allNodes(plan).stream().filter(RefuseHalfWrittenTables::listsFiles).toList();
     if (registry == null || reads.isEmpty()) {
       return plan;
     }

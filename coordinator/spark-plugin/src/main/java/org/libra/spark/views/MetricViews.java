@@ -1,5 +1,7 @@
 package org.libra.spark.views;
 
+import static org.libra.spark.common.Plans.seq;
+
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -41,7 +43,6 @@ import org.libra.spark.compat.MetricViewNodes.Column;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import scala.Option;
-import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -260,9 +261,5 @@ public final class MetricViews extends Rule<LogicalPlan> {
 
   private static String key(String name) {
     return name.toLowerCase(Locale.ROOT);
-  }
-
-  private static <T> Seq<T> seq(List<T> list) {
-    return CollectionConverters.asScala(list).toList();
   }
 }
