@@ -16,8 +16,16 @@ import org.libra.spark.rights.CatalogLookupResult;
 /**
  * Executes a GRANT or REVOKE statement. The result has one row for each warning from the
  * coordinator.
+ *
+ * @param rights empty for {@code ALL}
  */
-final class GrantChange implements ExternalCommandRunner {
+record GrantChange(
+    SparkSession session,
+    boolean isRevoke,
+    List<Right> rights,
+    Securable object,
+    List<Principal> principals)
+    implements ExternalCommandRunner {
 
   /**
    * A user or group listed in the statement.
@@ -26,28 +34,6 @@ final class GrantChange implements ExternalCommandRunner {
    *     group
    */
   record Principal(String name, boolean isUser) {}
-
-  private final SparkSession session;
-  private final boolean isRevoke;
-
-  /** Empty for {@code ALL}. */
-  private final List<Right> rights;
-
-  private final Securable object;
-  private final List<Principal> principals;
-
-  GrantChange(
-      SparkSession session,
-      boolean isRevoke,
-      List<Right> rights,
-      Securable object,
-      List<Principal> principals) {
-    this.session = session;
-    this.isRevoke = isRevoke;
-    this.rights = rights;
-    this.object = object;
-    this.principals = principals;
-  }
 
   /** Returns what {@code ALL} means. {@code OWN} and {@code CODE} must be granted by name. */
   private List<Right> allRights() {

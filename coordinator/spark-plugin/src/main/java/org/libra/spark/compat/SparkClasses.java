@@ -197,6 +197,11 @@ public final class SparkClasses {
         || (name.startsWith("org.apache.spark.") && !name.startsWith(TableFormats.DELTA));
   }
 
+  /** Returns whether a node, expression, source or sink runs user code. */
+  public static boolean isUserCode(Object node) {
+    return USER_CODE_NODES.contains(node.getClass().getSimpleName());
+  }
+
   /** Returns whether a node with this name is a script or an EXECUTE IMMEDIATE. */
   public static boolean isScriptOrExecuteImmediate(String node) {
     return node.equals(SCRIPT) || node.contains(EXECUTE_IMMEDIATE_PART);

@@ -4,6 +4,18 @@ import org.libra.spark.protocol.GrantMessages;
 
 /** A right that a plan needs. */
 public record RequiredRight(Caller caller, Right right, Securable object) {
+  /** Returns the right to run user code. */
+  public static RequiredRight toRunCode(Caller caller) {
+    return new RequiredRight(caller, Right.CODE, Securable.ALL_CODE);
+  }
+
+  /**
+   * Returns what only administrators have. {@code action} completes the sentence "bob may not …".
+   */
+  public static RequiredRight ofAdministrator(Caller caller, String action) {
+    return new RequiredRight(caller, Right.OWN, Securable.adminAction(action));
+  }
+
   /** Returns the same right, as if its object had this owner. */
   public RequiredRight withOwner(String owner) {
     return new RequiredRight(caller, right, new Securable(object.kind(), object.name(), owner));

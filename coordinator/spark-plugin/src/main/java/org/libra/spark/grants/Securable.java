@@ -57,11 +57,6 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return new Securable(Kind.PATH, List.of("source:" + source.getClass().getSimpleName()), "");
   }
 
-  /** Returns the object for a command that only administrators may run. */
-  public static Securable adminCommand(String name) {
-    return adminAction("run " + name);
-  }
-
   /**
    * Returns the object for something that only administrators may do.
    *

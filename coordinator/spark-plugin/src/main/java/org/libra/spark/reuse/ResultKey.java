@@ -159,7 +159,7 @@ final class ResultKey {
         throw NotReusable.unknown(type);
       }
       digest.add(type.getName());
-    } else if (SparkClasses.USER_CODE_NODES.contains(value.getClass().getSimpleName())) {
+    } else if (SparkClasses.isUserCode(value)) {
       throw new NotReusable(VolatileExpressions.USER_CODE);
     } else if (value instanceof LogicalPlan plan) {
       addPlan(plan);

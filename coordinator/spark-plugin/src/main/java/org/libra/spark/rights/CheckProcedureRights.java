@@ -83,7 +83,7 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
   private static void add(Call call, RequiredRights needs, ObjectNames names) {
     Caller caller = Caller.current();
     if (!(call.procedure() instanceof UnresolvedProcedure procedure)) {
-      needs.addOwnership(Securable.adminCommand("a procedure whose name is computed"), caller);
+      needs.refuse("run a procedure whose name is computed", caller);
       return;
     }
     String name = procedure.nameParts().last().toLowerCase(Locale.ROOT);
@@ -98,7 +98,7 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
     }
     if (ANY_FILE_PROCEDURES.contains(name)
         || (name.equals("remove_orphan_files") && namesFiles(call))) {
-      needs.need(Right.CODE, Securable.ALL_CODE, caller);
+      needs.needCode(caller);
     }
   }
 

@@ -16,7 +16,6 @@ import org.libra.spark.common.Catalogs;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
-import org.libra.spark.grants.Securable;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -84,7 +83,7 @@ public final class CheckReaderOptions extends Rule<LogicalPlan> {
         table.storage().properties().exists(it -> it._1().equalsIgnoreCase("url"));
     if (isInDatabase && !options.isEmpty()) {
       String action = "use the option " + options.get(0) + " with a table of a database";
-      needs.need(Right.OWN, Securable.adminAction(action), Caller.current());
+      needs.refuse(action, Caller.current());
     }
   }
 }

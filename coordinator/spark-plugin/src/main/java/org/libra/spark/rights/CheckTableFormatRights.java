@@ -24,8 +24,6 @@ import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
-import org.libra.spark.grants.Securable;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -70,7 +68,7 @@ public final class CheckTableFormatRights extends Rule<LogicalPlan> {
         });
     RightsCheck.recordAndCheck(needs, grants);
 
-    RequiredRight code = new RequiredRight(caller, Right.CODE, Securable.ALL_CODE);
+    RequiredRight code = RequiredRight.toRunCode(caller);
     if (grants.requiresRightsCheck(caller)
         && !grants.allows(code)
         && (followsRedirects(plan) || (mayReadOrRunCode(plan) && CallStack.isInDeltaOrIceberg()))) {

@@ -18,7 +18,6 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Locations;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
-import org.libra.spark.grants.Securable;
 import org.libra.spark.views.GlobalTempViews;
 import org.sparkproject.connect.protobuf.Any;
 import org.sparkproject.connect.protobuf.ByteString;
@@ -98,7 +97,7 @@ public final class ConnectPlanInspector {
    */
   static List<RequiredRight> needs(Message request, Caller caller) {
     Set<RequiredRight> needs = new LinkedHashSet<>();
-    RequiredRight code = new RequiredRight(caller, Right.CODE, Securable.ALL_CODE);
+    RequiredRight code = RequiredRight.toRunCode(caller);
     Deque<Message> open = new ArrayDeque<>(List.of(request));
     while (!open.isEmpty()) {
       Message message = open.pop();
@@ -120,8 +119,8 @@ public final class ConnectPlanInspector {
         message.getAllFields().keySet().stream()
             .map(FieldDescriptor::getName)
             .filter(name -> !KNOWN_PIPELINE_COMMANDS.contains(name))
-            .map(name -> Securable.adminAction("run the pipeline command " + name))
-            .forEach(command -> needs.add(new RequiredRight(caller, Right.OWN, command)));
+            .map(name -> RequiredRight.ofAdministrator(caller, "run the pipeline command " + name))
+            .forEach(needs::add);
       }
       try {
         addParts(message instanceof Plan plan ? decompress(plan) : message, open);

@@ -25,13 +25,11 @@ import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
-import org.libra.spark.grants.Right;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Filters SHOW TABLES and SHOW VIEWS, so that users see only what they may read or change. */
 public final class FilterTableLists extends Rule<LogicalPlan> {
-  private static final List<Right> ANY = List.of(Right.SELECT, Right.MODIFY);
 
   private final SparkSession session;
 
@@ -97,7 +95,7 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
     for (Row row : CollectionConverters.asJava(command.run(session))) {
       boolean isTemporary = row.getBoolean(2);
       TableIdentifier table = new TableIdentifier(row.getString(1), Option.apply(row.getString(0)));
-      if (isTemporary || new RequiredRights(session, Grants.current()).allow(table, ANY)) {
+      if (isTemporary || new RequiredRights(session, Grants.current()).isVisible(table)) {
         visible.add(row);
       }
     }
@@ -107,6 +105,6 @@ public final class FilterTableLists extends Rule<LogicalPlan> {
 
   private boolean isVisible(CatalogPlugin catalog, Identifier table) {
     boolean isTemporary = table.namespace().length == 0 && CatalogV2Util.isSessionCatalog(catalog);
-    return isTemporary || new RequiredRights(session, Grants.current()).allow(catalog, table, ANY);
+    return isTemporary || new RequiredRights(session, Grants.current()).isVisible(catalog, table);
   }
 }

@@ -31,10 +31,6 @@ import scala.jdk.javaapi.OptionConverters;
 
 /** Finds the rights that the paths, options and properties of a plan need. */
 final class PathRights {
-  /** Receives each right that is needed. */
-  interface Collector {
-    void need(Right right, Securable object, Caller caller);
-  }
 
   /** Matches the data source options that specify a data location. */
   private static final Pattern SOURCE_OPTIONS =
@@ -77,7 +73,7 @@ final class PathRights {
           "xml");
 
   private final SparkSession session;
-  private final Collector rights;
+  private final RequiredRights rights;
 
   /** How the command completes its paths; null for the session's default. */
   private Locations locations;
@@ -85,7 +81,7 @@ final class PathRights {
   /** The folder of the managed table whose partitions the command places; otherwise null. */
   private Securable tableFolder;
 
-  PathRights(SparkSession session, Collector rights) {
+  PathRights(SparkSession session, RequiredRights rights) {
     this.session = session;
     this.rights = rights;
   }
@@ -153,7 +149,7 @@ final class PathRights {
     }
     if (!storage.inputFormat().equals(known.inputFormat())
         && storage.inputFormat().exists(format -> !HIVE_FORMATS.matcher(format).matches())) {
-      rights.need(Right.CODE, Securable.ALL_CODE, caller);
+      rights.needCode(caller);
     }
   }
 
@@ -217,9 +213,9 @@ final class PathRights {
     if (FILE_OPTIONS.matcher(key).matches()) {
       addPath(value, caller);
     } else if (key.startsWith(CatalogTable.VIEW_PREFIX())) {
-      refuse("set the property " + key + ", which decides what a view means", caller);
+      rights.refuse("set the property " + key + ", which decides what a view means", caller);
     } else if (verdict.access() == SettingRules.Access.LOCKED && !key.startsWith("spark.")) {
-      refuse("use the option " + key + ", which " + verdict.reason(), caller);
+      rights.refuse("use the option " + key + ", which " + verdict.reason(), caller);
     }
   }
 
@@ -231,9 +227,5 @@ final class PathRights {
                 addPath(value.toString(), caller);
               }
             });
-  }
-
-  private void refuse(String action, Caller caller) {
-    rights.need(Right.OWN, Securable.adminAction(action), caller);
   }
 }

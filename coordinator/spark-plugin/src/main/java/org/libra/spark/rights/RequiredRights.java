@@ -5,6 +5,7 @@ import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.SaveMode;
@@ -134,7 +135,7 @@ public final class RequiredRights {
   public RequiredRights(SparkSession session, Grants grants) {
     this.session = session;
     this.grants = grants;
-    paths = new PathRights(session, this::need);
+    paths = new PathRights(session, this);
   }
 
   public boolean hasTables() {
@@ -214,8 +215,12 @@ public final class RequiredRights {
   }
 
   /** Requires an administrator. {@code action} completes the sentence "bob may not …". */
-  private void refuse(String action, Caller caller) {
+  void refuse(String action, Caller caller) {
     need(Right.OWN, Securable.adminAction(action), caller);
+  }
+
+  void needCode(Caller caller) {
+    need(Right.CODE, Securable.ALL_CODE, caller);
   }
 
   private boolean isAllowed(RequiredRight need) {
@@ -275,30 +280,24 @@ public final class RequiredRights {
     paths.addProvider(name, caller);
   }
 
-  /**
-   * Returns whether the current thread's caller has at least one of the given rights on the table.
-   */
-  boolean allow(TableIdentifier table, List<Right> any) {
-    return any.stream()
-        .anyMatch(
-            right -> {
-              needs.clear();
-              identifier(table, new Demand(right, false), "", Caller.current());
-              return needs.stream().allMatch(this::isAllowed);
-            });
+  /** Returns whether the current thread's caller may read or change the table. */
+  boolean isVisible(TableIdentifier table) {
+    return mayReadOrChange(demand -> identifier(table, demand, Caller.current()));
   }
 
-  /**
-   * Returns whether the current thread's caller has at least one of the given rights on the table.
-   */
-  boolean allow(CatalogPlugin catalog, Identifier table, List<Right> any) {
-    return any.stream()
-        .anyMatch(
-            right -> {
-              needs.clear();
-              named(catalog, table, new Demand(right, false), Caller.current());
-              return needs.stream().allMatch(this::isAllowed);
-            });
+  boolean isVisible(CatalogPlugin catalog, Identifier table) {
+    return mayReadOrChange(demand -> named(catalog, table, demand, Caller.current()));
+  }
+
+  private boolean mayReadOrChange(Consumer<Demand> addTable) {
+    for (Right right : List.of(Right.SELECT, Right.MODIFY)) {
+      needs.clear();
+      addTable.accept(new Demand(right, false));
+      if (needs.stream().allMatch(this::isAllowed)) {
+        return true;
+      }
+    }
+    return false;
   }
 
   /** Adds the rights that the caller needs to run the plan. */
@@ -423,20 +422,17 @@ public final class RequiredRights {
     // create_changelog_view procedure.
     boolean isIcebergFunction =
         node instanceof MapPartitions map && TableFormats.isIcebergFunctionWrapper(map.func());
-    if (!isIcebergFunction
-        && SparkClasses.USER_CODE_NODES.contains(node.getClass().getSimpleName())) {
-      need(Right.CODE, Securable.ALL_CODE, caller);
+    if (!isIcebergFunction && SparkClasses.isUserCode(node)) {
+      needCode(caller);
     }
   }
 
   private void addRelation(LogicalPlan plan, Caller caller) {
     addCode(plan, caller);
-    if (plan instanceof LogicalRelation relation) {
-      table(relation, Right.SELECT, caller);
-    } else if (plan instanceof HiveTableRelation relation) {
-      table(relation.tableMeta(), Right.SELECT, caller);
-    } else if (plan instanceof DataSourceV2Relation relation) {
-      table(relation, Right.SELECT, caller);
+    if (plan instanceof LogicalRelation
+        || plan instanceof HiveTableRelation
+        || plan instanceof DataSourceV2Relation) {
+      target(plan, Demand.READ, caller);
     } else if (plan instanceof StreamingDataSourceV2ScanRelation microBatch) {
       stream(microBatch.relation(), caller);
     } else if (plan instanceof WriteToMicroBatchDataSourceV1 batch
@@ -448,9 +444,9 @@ public final class RequiredRights {
         || plan instanceof ResolvedPersistentView
         || isViewOfIceberg(plan)) {
       // The statement reads only the metadata of this table or view. That needs SELECT too.
-      target(plan, new Demand(Right.SELECT, false), caller);
+      target(plan, Demand.READ, caller);
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
-      stream((Product) plan, caller);
+      stream(plan, caller);
     } else if (plan instanceof LeafNode
         && plan.resolved()
         && !SparkClasses.LEAVES_WITHOUT_STORED_DATA.contains(plan.getClass().getSimpleName())) {
@@ -505,6 +501,7 @@ public final class RequiredRights {
    */
   private record Demand(Right right, boolean creates) {
     static final Demand NONE = new Demand(null, false);
+    static final Demand READ = new Demand(Right.SELECT, false);
   }
 
   private void addCommand(LogicalPlan command, String name, Caller caller) {
@@ -513,13 +510,13 @@ public final class RequiredRights {
         command instanceof ExternalCommandExecutor it
             && it.runner().getClass().getName().startsWith("org.libra.spark.");
     if (SparkClasses.CREATE_FUNCTION_COMMANDS.contains(name) || (right == Right.CODE && !isOwn)) {
-      need(Right.CODE, Securable.ALL_CODE, caller);
+      needCode(caller);
     }
     if (right == null && !CommandRights.isFree(name)) {
-      need(Right.OWN, Securable.adminCommand(name), caller);
+      refuse("run " + name, caller);
     }
-    Product product = (Product) command;
-    Demand demand = right == Right.CREATE ? toCreate(product) : new Demand(right, false);
+
+    Demand demand = right == Right.CREATE ? toCreate(command) : new Demand(right, false);
     needs.addAll(GlobalTempViews.toRun(command, caller, session));
     if (addDeltaCommand(command, name, demand, caller) || dropsMissingSchema(command)) {
       return;
@@ -532,7 +529,7 @@ public final class RequiredRights {
       }
     } else if (command instanceof ShowColumnsCommand show && show.databaseName().isDefined()) {
       TableIdentifier table = new TableIdentifier(show.tableName().table(), show.databaseName());
-      identifier(table, demand, "", caller);
+      identifier(table, demand, caller);
     } else if (command instanceof CreateTempViewUsing view) {
       paths.addSourceOptions(view.options(), caller);
     } else if (command instanceof SaveIntoDataSourceCommand save) {
@@ -597,7 +594,7 @@ public final class RequiredRights {
         // read cannot be checked here, so require CODE.
         if (Reflection.<Boolean>callGetterChain(command, "inventoryQuery", "isDefined")
             || Reflection.<Boolean>callGetterChain(command, "inventoryTable", "isDefined")) {
-          need(Right.CODE, Securable.ALL_CODE, caller);
+          needCode(caller);
         }
         return false;
       }
@@ -614,7 +611,7 @@ public final class RequiredRights {
           paths.addPath(new Path(table.location()).toString(), caller);
         }
         if (!Reflection.<Boolean>callGetterChain(command, "tableByPath")) {
-          identifier(table.identifier(), demand, "", caller);
+          identifier(table.identifier(), demand, caller);
         }
         element("query", Reflection.callGetterChain(command, "query"), demand, caller);
       }
@@ -646,7 +643,7 @@ public final class RequiredRights {
 
   private void viewProperties(LogicalPlan view, Iterable<String> keys, Caller caller) {
     if (isViewOfIceberg(view) && keys.exists(key -> VIEW_MEANING.matcher(key).matches())) {
-      need(Right.OWN, Securable.adminCommand("ALTER VIEW with these properties"), caller);
+      refuse("run ALTER VIEW with these properties", caller);
     }
   }
 
@@ -719,9 +716,7 @@ public final class RequiredRights {
         element(name, option.get(), demand, caller);
       }
     } else if (value instanceof LogicalPlan plan) {
-      if (demand.right() == null && !demand.creates()) {
-        add(plan, caller);
-      } else if (TARGETS.contains(name)) {
+      if (TARGETS.contains(name) && !demand.equals(Demand.NONE)) {
         target(plan, demand, caller);
       } else {
         add(plan, caller);
@@ -735,11 +730,10 @@ public final class RequiredRights {
     } else if (value instanceof String schema && name.equals("databaseName")) {
       schema(schema, demand, caller);
     } else if (value instanceof TableIdentifier table) {
-      identifier(
-          table,
-          name.equals("sourceTable") ? new Demand(Right.SELECT, false) : demand,
-          name,
-          caller);
+      // The new name in a RENAME needs no right, because the table stays in its schema.
+      if (!name.equals("newName")) {
+        identifier(table, name.equals("sourceTable") ? Demand.READ : demand, caller);
+      }
     } else if (value instanceof CatalogTable table) {
       definition(table, demand, caller);
     } else if (value instanceof FunctionIdentifier function) {
@@ -844,7 +838,7 @@ public final class RequiredRights {
       return;
     }
     if (TableObjects.isInMetastore(catalog, identifier, catalog())) {
-      identifier(Catalogs.inMetastore(identifier), demand, "", caller);
+      identifier(Catalogs.inMetastore(identifier), demand, caller);
       return;
     }
     Table table = null;
@@ -862,14 +856,13 @@ public final class RequiredRights {
     named(TableObjects.of(catalog, identifier, table), exists, demand, caller);
   }
 
-  private void identifier(TableIdentifier named, Demand demand, String field, Caller caller) {
+  private void identifier(TableIdentifier named, Demand demand, Caller caller) {
     SessionCatalog catalog = catalog();
     // In a CREATE command, the name never refers to a temporary view: Spark ignores them there.
     boolean isTemporary =
         !demand.creates() && named.database().isEmpty() && catalog.isTempView(named);
-    // A temporary view needs no right. Neither does the new name in a RENAME, because the table
-    // stays in its schema.
-    if (field.equals("newName") || isTemporary) {
+    // A temporary view needs no right.
+    if (isTemporary) {
       return;
     }
     TableIdentifier table = catalog.qualifyIdentifier(named);
@@ -928,7 +921,7 @@ public final class RequiredRights {
     if (known == null || !known.provider().equals(table.provider())) {
       element("provider", table.provider(), demand, caller);
     }
-    identifier(name, demand, "", caller);
+    identifier(name, demand, caller);
   }
 
   private void table(CatalogTable table, Right right, Caller caller) {
@@ -1009,8 +1002,8 @@ public final class RequiredRights {
       paths.addCompletedPaths(files.fileIndex().rootPaths(), caller);
     } else if (source instanceof JDBCRelation database) {
       paths.addPath(database.jdbcOptions().url(), caller);
-    } else if (SparkClasses.USER_CODE_NODES.contains(source.getClass().getSimpleName())) {
-      need(Right.CODE, Securable.ALL_CODE, caller);
+    } else if (SparkClasses.isUserCode(source)) {
+      needCode(caller);
     } else if (!SparkClasses.SOURCES_WITHOUT_STORED_DATA.contains(
         source.getClass().getSimpleName())) {
       need(Right.PATH, Securable.dataSource(source), caller);

@@ -179,8 +179,8 @@ public final class RightsCheck extends Rule<LogicalPlan> {
     if (verdict.access() != SettingRules.Access.LOCKED || caller.isAdmin()) {
       return List.of();
     }
-    Securable action = Securable.adminAction("set " + key + ", which " + verdict.reason());
-    return List.of(new RequiredRight(caller, Right.OWN, action));
+    return List.of(
+        RequiredRight.ofAdministrator(caller, "set " + key + ", which " + verdict.reason()));
   }
 
   /**
@@ -242,7 +242,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
    */
   private static Optional<RequiredRight> needOfUpload(Path name, Caller caller) {
     if (name.startsWith("jars") || name.startsWith("classes")) {
-      return Optional.of(new RequiredRight(caller, Right.CODE, Securable.ALL_CODE));
+      return Optional.of(RequiredRight.toRunCode(caller));
     }
     if (name.startsWith("forward_to_fs") && name.getNameCount() > 1) {
       // Spark copies an upload named forward_to_fs/a/b to /a/b, so the caller needs the PATH right
@@ -269,7 +269,7 @@ public final class RightsCheck extends Rule<LogicalPlan> {
   /** Records the missing rights for Libra's report, and returns the permission error. */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
     OperationTracker.recordMissingRights(missing);
-    return Errors.raise(ERROR_CLASS, SQL_STATE, message(missing, caller));
+    return denied(message(missing, caller));
   }
 
   public static String message(List<RequiredRight> missing, Caller caller) {

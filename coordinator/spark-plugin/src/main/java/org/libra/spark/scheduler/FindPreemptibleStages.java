@@ -161,8 +161,7 @@ public final class FindPreemptibleStages extends Rule<SparkPlan> {
   }
 
   private static boolean isUserCode(Expression expression) {
-    return expression instanceof UserDefinedExpression
-        || SparkClasses.USER_CODE_NODES.contains(expression.getClass().getSimpleName());
+    return expression instanceof UserDefinedExpression || SparkClasses.isUserCode(expression);
   }
 
   /**

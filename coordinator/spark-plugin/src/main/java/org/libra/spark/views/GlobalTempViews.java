@@ -11,8 +11,6 @@ import org.apache.spark.sql.execution.command.DropTempViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
-import org.libra.spark.grants.Securable;
 
 /**
  * Protects global temporary views, which all sessions of a server share. Only the user who has
@@ -54,7 +52,7 @@ public final class GlobalTempViews {
     String action =
         "replace, rename or drop the global temporary view %s, which %s has created"
             .formatted(view, present.get().tableMeta().owner());
-    return List.of(new RequiredRight(caller, Right.OWN, Securable.adminAction(action)));
+    return List.of(RequiredRight.ofAdministrator(caller, action));
   }
 
   /** Returns whether a name is in the schema of global temporary views. */
