@@ -1,18 +1,16 @@
 package org.libra.spark.scheduler;
 
-import com.google.common.util.concurrent.ThreadFactoryBuilder;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
-import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.SchedulingMode;
 import org.apache.spark.scheduler.TaskSetManager;
 import org.apache.spark.scheduler.cluster.CoarseGrainedSchedulerBackend;
+import org.apache.spark.util.ThreadUtils;
 import org.libra.spark.protocol.CoresReport;
 import org.libra.spark.protocol.OperationsReport.CoreWait;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
@@ -35,14 +33,11 @@ public final class CoreScheduler {
   /** The maximum number of running operations to report as blocking one that waits for cores. */
   private static final int MAX_HOLDERS = 20;
 
-  private static final ThreadFactory THREADS =
-      new ThreadFactoryBuilder().setNameFormat("libra-scheduler-%d").setDaemon(true).build();
-
   private static CoreScheduler current;
   private static volatile boolean hasReserves = true;
 
   private final ScheduledExecutorService timer =
-      Executors.newSingleThreadScheduledExecutor(THREADS);
+      ThreadUtils.newDaemonSingleThreadScheduledExecutor("libra-scheduler");
   private final SparkContext context;
   private final CoreGate gate;
   private final Preemption preemption;

@@ -1,6 +1,5 @@
 package org.libra.spark.scheduler;
 
-import com.google.common.util.concurrent.ThreadFactoryBuilder;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -14,13 +13,13 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.regex.Pattern;
 import org.apache.spark.SparkContext;
 import org.apache.spark.scheduler.TaskInfo;
 import org.apache.spark.scheduler.TaskSetManager;
+import org.apache.spark.util.ThreadUtils;
 import org.libra.spark.scheduler.CoreGate.GatedPool;
 import org.libra.spark.usage.TaskUsage;
 
@@ -60,8 +59,7 @@ final class Preemption {
               + "|destructAndCreateExternalSorter)[(]");
 
   private static final ExecutorService THREADS =
-      Executors.newCachedThreadPool(
-          new ThreadFactoryBuilder().setNameFormat("libra-preemption-%d").setDaemon(true).build());
+      ThreadUtils.newDaemonCachedThreadPool("libra-preemption");
 
   /** A task chosen for preemption, with the {@link System#nanoTime} of that choice. */
   record Victim(TaskSetManager stage, TaskInfo task, long chosenAt) {}

@@ -1,14 +1,14 @@
 package org.libra.spark.usage;
 
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Properties;
+import java.util.NavigableMap;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
@@ -58,12 +58,9 @@ public final class OperationTracker extends SparkListener {
   private static final Map<RequiredRight, Boolean> MISSING = BoundedMaps.withMaxSize(1_000);
 
   /**
-   * The first and last node of a linked list of all operations, sorted by the time of their last
-   * change. With this list, a poll finds the changed operations without scanning all of them.
+   * All operations by the number of their last change, so that a poll need not scan all of them.
    */
-  private static Operation oldest;
-
-  private static Operation newest;
+  private static final NavigableMap<Long, Operation> BY_CHANGE = new TreeMap<>();
 
   /**
    * The sequence number of the latest change. It starts from the current time, so that it keeps
@@ -139,8 +136,8 @@ public final class OperationTracker extends SparkListener {
     change.accept(operation);
     operation.becomeNewest();
     while (ALL.size() > MAX_OPERATIONS
-        || operation.changedAt - oldest.changedAt > KEPT_FOR.toNanos()) {
-      ALL.remove(oldest.id).unlink();
+        || operation.changedAt - BY_CHANGE.firstEntry().getValue().changedAt > KEPT_FOR.toNanos()) {
+      ALL.remove(BY_CHANGE.pollFirstEntry().getValue().id);
     }
   }
 
@@ -232,12 +229,7 @@ public final class OperationTracker extends SparkListener {
     // A cursor above this server's counter must come from another server process. In that case,
     // report all operations.
     long first = since > changes ? 0 : since;
-    List<Operation> changed = new ArrayList<>();
-    for (Operation operation = newest;
-        operation != null && operation.change > first;
-        operation = operation.older) {
-      changed.add(operation);
-    }
+    List<Operation> changed = List.copyOf(BY_CHANGE.tailMap(first, false).values());
     long next = changes;
     Map<String, OperationsReport.Operation> operations = new HashMap<>();
     for (Operation operation : changed) {
@@ -265,9 +257,8 @@ public final class OperationTracker extends SparkListener {
    */
   private static void countTasks(Schedulable pool, Map<String, Integer> tasks) {
     for (Schedulable entry : pool.schedulableQueue()) {
-      if (entry instanceof TaskSetManager) {
-        Properties properties = ((TaskSetManager) entry).taskSet().properties();
-        String operation = DriverContext.operationIdOfJob(properties);
+      if (entry instanceof TaskSetManager stage) {
+        String operation = DriverContext.operationIdOfJob(stage.taskSet().properties());
         if (!operation.isEmpty() && entry.runningTasks() > 0) {
           tasks.merge(operation, entry.runningTasks(), Integer::sum);
         }
@@ -297,47 +288,15 @@ public final class OperationTracker extends SparkListener {
     /** The {@link System#nanoTime} of this operation's latest change. */
     private long changedAt;
 
-    /** The operation's neighbours in the linked list of all operations. */
-    private Operation older;
-
-    private Operation newer;
-
     Operation(String id) {
       this.id = id;
     }
 
     void becomeNewest() {
+      BY_CHANGE.remove(change);
       change = ++changes;
       changedAt = System.nanoTime();
-      if (newest == this) {
-        return;
-      }
-      unlink();
-      older = newest;
-      if (newest == null) {
-        oldest = this;
-      } else {
-        newest.newer = this;
-      }
-      newest = this;
-    }
-
-    /**
-     * Removes this operation from the linked list of all operations. Never call this for the newest
-     * operation, because it does not update {@code newest}.
-     */
-    void unlink() {
-      if (oldest == this) {
-        oldest = newer;
-      }
-      if (older != null) {
-        older.newer = newer;
-      }
-      if (newer != null) {
-        newer.older = older;
-      }
-      older = null;
-      newer = null;
+      BY_CHANGE.put(change, this);
     }
 
     void taskRuns(long task, TaskUsage usage) {
@@ -395,17 +354,9 @@ public final class OperationTracker extends SparkListener {
   }
 
   /** An operation's wait for the lock of a table. */
-  public static final class LockWaitScope implements AutoCloseable {
-    private final String id;
-    private final String table;
-    private final Supplier<Collection<String>> blockingOperations;
-
-    private LockWaitScope(
-        String id, String table, Supplier<Collection<String>> blockingOperations) {
-      this.id = id;
-      this.table = table;
-      this.blockingOperations = blockingOperations;
-    }
+  public record LockWaitScope(
+      String id, String table, Supplier<Collection<String>> blockingOperations)
+      implements AutoCloseable {
 
     /** Returns this wait as a report entry, or null if no operation is blocking this one. */
     private OperationsReport.LockWait report() {

@@ -83,12 +83,8 @@ public final class ProfileCollector extends SparkListener {
 
   @Override
   public void onOtherEvent(SparkListenerEvent event) {
-    if (event instanceof SparkListenerSQLExecutionStart) {
-      SparkListenerSQLExecutionStart start = (SparkListenerSQLExecutionStart) event;
-      if (start.jobGroupId().isDefined()) {
-        Set<Long> added = Set.of(start.executionId());
-        PLANS.merge(start.jobGroupId().get(), added, ProfileCollector::union);
-      }
+    if (event instanceof SparkListenerSQLExecutionStart start && start.jobGroupId().isDefined()) {
+      PLANS.merge(start.jobGroupId().get(), Set.of(start.executionId()), ProfileCollector::union);
     }
   }
 
