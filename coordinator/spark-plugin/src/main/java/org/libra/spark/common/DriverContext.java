@@ -6,6 +6,9 @@ import java.util.Properties;
 import java.util.function.UnaryOperator;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
+import org.apache.spark.sql.connect.service.SessionHolder;
+import org.apache.spark.sql.connect.service.SessionKey;
+import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.sparkproject.connect.grpc.Status;
 import scala.Option;
 
@@ -73,6 +76,14 @@ public final class DriverContext {
       last = SparkContext$.MODULE$.getActive().getOrElse(() -> last);
     }
     return last != null && last.isStopped();
+  }
+
+  /** Returns an open session of Spark Connect, or null. */
+  public static SessionHolder connectSession(String user, String id) {
+    return SparkConnectService$.MODULE$
+        .sessionManager()
+        .getIsolatedSessionIfPresent(new SessionKey(user, id))
+        .getOrElse(() -> null);
   }
 
   /** Returns the id of this thread's Spark Connect operation, or "" if there is none. */

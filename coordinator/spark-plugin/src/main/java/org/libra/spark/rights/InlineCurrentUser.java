@@ -42,12 +42,8 @@ public final class InlineCurrentUser extends Rule<LogicalPlan> {
         .transformAllExpressions(
             new PlanRewrite<Expression>(
                 it ->
-                    it instanceof SubqueryExpression
-                        ? inSubquery((SubqueryExpression) it, rule)
+                    it instanceof SubqueryExpression subquery
+                        ? (Expression) subquery.withNewPlan(replace(subquery.plan(), rule))
                         : it));
-  }
-
-  private static Expression inSubquery(SubqueryExpression subquery, ReplaceCurrentLike rule) {
-    return (Expression) subquery.withNewPlan(replace(subquery.plan(), rule));
   }
 }

@@ -116,12 +116,11 @@ final class SessionObjects {
     if (path != null) {
       found.put(List.of("path", ""), new Found(path, () -> Json.write(path)));
     }
-    for (Map.Entry<String, VariableDefinition> variable : variables().entrySet()) {
-      VariableDefinition definition = variable.getValue();
-      found.put(
-          List.of("variable", variable.getKey()),
-          new Found(definition, () -> describe(definition)));
-    }
+    PrivateMembers.tempVariables(catalogs().tempVariableManager())
+        .forEach(
+            (name, variable) ->
+                found.put(
+                    List.of("variable", name), new Found(variable, () -> describe(variable))));
     functions(session.sessionState().functionRegistry(), FunctionRegistry$.MODULE$.builtin())
         .forEach(
             (name, function) ->
@@ -274,13 +273,9 @@ final class SessionObjects {
             table.viewText().get(),
             table.schema().json(),
             table.createVersion(),
-            orNull(table.collation()),
-            orNull(table.comment()),
+            table.collation().getOrElse(() -> null),
+            table.comment().getOrElse(() -> null),
             new TreeMap<>(CollectionConverters.asJava(table.properties()))));
-  }
-
-  private static String orNull(Option<String> text) {
-    return text.isDefined() ? text.get() : null;
   }
 
   private static TemporaryViewRelation view(String name, SessionObjectFormats.View view) {
@@ -318,10 +313,6 @@ final class SessionObjects {
     } else {
       catalog().registerSQLScalarFunction(function, true);
     }
-  }
-
-  private Map<String, VariableDefinition> variables() {
-    return PrivateMembers.tempVariables(catalogs().tempVariableManager());
   }
 
   /** Returns a variable's definition as JSON. */

@@ -11,14 +11,12 @@ import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ReleaseSessionRequest;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolder;
-import org.apache.spark.sql.connect.service.SessionKey;
 import org.apache.spark.sql.connect.service.SessionStatus;
-import org.apache.spark.sql.connect.service.SparkConnectService$;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.protocol.SessionMessages;
 import org.libra.spark.protocol.SessionMessages.RestoreResult;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import scala.Option;
 
 /**
  * Tracks the state of this server's sessions, so that Libra can keep a copy. When a server is lost,
@@ -49,15 +47,8 @@ public final class SessionStates {
 
   private SessionStates() {}
 
-  private static SessionHolder holder(String user, String session) {
-    SessionKey key = new SessionKey(user, session);
-    Option<SessionHolder> found =
-        SparkConnectService$.MODULE$.sessionManager().getIsolatedSessionIfPresent(key);
-    return found.getOrElse(() -> null);
-  }
-
   private static SessionState state(String user, String session) {
-    SessionHolder holder = STATES.isEmpty() ? null : holder(user, session);
+    SessionHolder holder = STATES.isEmpty() ? null : DriverContext.connectSession(user, session);
     return holder == null ? null : STATES.get(holder);
   }
 
@@ -75,7 +66,7 @@ public final class SessionStates {
    * @return null if there is no such session
    */
   public static RestoreResult restoreAndTrack(SessionMessages.RestoreRequest request) {
-    SessionHolder holder = holder(request.user(), request.session());
+    SessionHolder holder = DriverContext.connectSession(request.user(), request.session());
     if (holder == null) {
       return null;
     }

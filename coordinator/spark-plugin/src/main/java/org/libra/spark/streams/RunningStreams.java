@@ -9,8 +9,6 @@ import java.util.WeakHashMap;
 import org.apache.spark.connect.proto.UserContext;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connect.service.SessionHolder;
-import org.apache.spark.sql.connect.service.SessionKey;
-import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.grants.RequestContext;
@@ -97,12 +95,7 @@ public final class RunningStreams {
     if (session == null || user == null) {
       return null;
     }
-    SessionKey key =
-        new SessionKey(
-            ((UserContext) request.getField(user)).getUserId(), (String) request.getField(session));
-    return SparkConnectService$.MODULE$
-        .sessionManager()
-        .getIsolatedSessionIfPresent(key)
-        .getOrElse(() -> null);
+    return DriverContext.connectSession(
+        ((UserContext) request.getField(user)).getUserId(), (String) request.getField(session));
   }
 }
