@@ -5,9 +5,9 @@ import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.Hooks;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
@@ -40,12 +40,13 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
       String user = context.get().conf().get(USER, null);
       // Most threads inherit the user from BatchAgent, but those of Java's common pool do not.
       // This rule comes first, because later rules evaluate current_user().
-      Rule<LogicalPlan> setUser =
-          Hooks.observer(plan -> CurrentUserContext.CURRENT_USER().set(user));
+      PlanRule setUser = PlanRule.observer(plan -> CurrentUserContext.CURRENT_USER().set(user));
       hooks.beforeAnalysis(session -> setUser);
       hooks.beforeExecution(session -> setUser);
-      hooks.beforeExecution(session -> Hooks.observer(plan -> recordTables(plan, session, true)));
-      hooks.beforeAnalysis(session -> Hooks.observer(plan -> recordTables(plan, session, false)));
+      hooks.beforeExecution(
+          session -> PlanRule.observer(plan -> recordTables(plan, session, true)));
+      hooks.beforeAnalysis(
+          session -> PlanRule.observer(plan -> recordTables(plan, session, false)));
       LibraExtensions.installForBatch(hooks, context.get());
     }
     return BoxedUnit.UNIT;

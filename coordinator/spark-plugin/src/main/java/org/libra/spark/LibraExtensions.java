@@ -94,7 +94,7 @@ final class LibraExtensions {
     hooks.wrapParser(GrantStatements::wrapParser);
     hooks.wrapParser(JdbcMetadata::wrapParser);
     hooks.wrapParser((parser, session) -> MetricViews.wrapParser(parser));
-    extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session));
+    extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session).forSpark());
     extensions.injectCheckRule(
         session ->
             plan -> {
@@ -111,8 +111,8 @@ final class LibraExtensions {
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
       hooks.afterOptimization(RightsCheck::checkTimeTravelSubquery);
     }
-    hooks.beforeAnalysis(session -> new RegisterCancellableWrites.BeforeAnalysis());
-    hooks.beforeExecution(session -> new RegisterCancellableWrites.BeforeExecution());
+    hooks.beforeAnalysis(session -> new RegisterCancellableWrites.BeforeAnalysis()::apply);
+    hooks.beforeExecution(session -> new RegisterCancellableWrites.BeforeExecution()::apply);
     extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
     shareTables(hooks);
     // This comes last, because a result key describes the plan that the rules above have made.
@@ -179,8 +179,8 @@ final class LibraExtensions {
     // AddTableLocks must come before the rules below. It hides the command in a wrapper until the
     // locks are taken, so those rules see the command only under its locks.
     hooks.beforeExecution(AddTableLocks::new);
-    hooks.beforeExecution(RecordVisibleChanges::new);
-    hooks.beforeAnalysis(session -> new RecordVisibleChanges.BeforeAnalysis());
+    hooks.beforeExecution(session -> new RecordVisibleChanges(session)::apply);
+    hooks.beforeAnalysis(session -> new RecordVisibleChanges.BeforeAnalysis()::apply);
     hooks.beforeExecution(PassSaveModeToCommit::new);
     hooks.beforeExecution(session -> new IgnoreCommitProtocolSetting());
     hooks.beforeExecution(session -> new RefuseHalfWrittenTables());

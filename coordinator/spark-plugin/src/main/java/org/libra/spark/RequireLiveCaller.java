@@ -1,9 +1,9 @@
 package org.libra.spark;
 
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequestContext;
@@ -16,12 +16,7 @@ import org.libra.spark.streams.RunningStreams;
  *
  * <p>This rule must precede all rules that use the caller or {@code current_user()}.
  */
-final class RequireLiveCaller extends Rule<LogicalPlan> {
-  private final SparkSession session;
-
-  RequireLiveCaller(SparkSession session) {
-    this.session = session;
-  }
+record RequireLiveCaller(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

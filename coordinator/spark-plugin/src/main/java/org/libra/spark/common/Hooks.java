@@ -3,13 +3,11 @@ package org.libra.spark.common;
 import java.util.List;
 import java.util.function.BiConsumer;
 import java.util.function.BiFunction;
-import java.util.function.Consumer;
 import java.util.function.Function;
 import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
@@ -24,19 +22,21 @@ public record Hooks(SparkSessionExtensions extensions) {
     extensions.injectParser((session, parser) -> wrapper.apply(parser, (SparkSession) session));
   }
 
-  public void beforeAnalysis(Function<SparkSession, Rule<LogicalPlan>> rule) {
-    extensions.injectHintResolutionRule(session -> rule.apply((SparkSession) session));
+  public void beforeAnalysis(Function<SparkSession, PlanRule> rule) {
+    extensions.injectHintResolutionRule(session -> rule.apply((SparkSession) session).forSpark());
   }
 
-  public void afterAnalysis(Function<SparkSession, Rule<LogicalPlan>> rule) {
-    extensions.injectPostHocResolutionRule(session -> rule.apply((SparkSession) session));
+  public void afterAnalysis(Function<SparkSession, PlanRule> rule) {
+    extensions.injectPostHocResolutionRule(
+        session -> rule.apply((SparkSession) session).forSpark());
   }
 
   /**
    * Adds a normalization rule. Spark looks the resulting plan up in its cache, and optimizes it.
    */
-  public void beforeExecution(Function<SparkSession, Rule<LogicalPlan>> rule) {
-    extensions.injectPlanNormalizationRule(session -> rule.apply((SparkSession) session));
+  public void beforeExecution(Function<SparkSession, PlanRule> rule) {
+    extensions.injectPlanNormalizationRule(
+        session -> rule.apply((SparkSession) session).forSpark());
   }
 
   /** Shows the observer each whole plan that Spark's physical planner gets. */
@@ -52,16 +52,5 @@ public record Hooks(SparkSessionExtensions extensions) {
                 return Plans.seq(List.of());
               }
             });
-  }
-
-  /** Returns a rule that changes nothing. */
-  public static Rule<LogicalPlan> observer(Consumer<LogicalPlan> look) {
-    return new Rule<>() {
-      @Override
-      public LogicalPlan apply(LogicalPlan plan) {
-        look.accept(plan);
-        return plan;
-      }
-    };
   }
 }

@@ -17,6 +17,7 @@ import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hooks;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
@@ -42,10 +43,10 @@ public final class ResultReuse {
     // Spark sends the schema right after the analysis. So the decision is made in the parser.
     hooks.wrapParser(ResultReuse::wrapParser);
     hooks.beforeAnalysis(
-        session -> Hooks.observer(plan -> current().ifPresent(KeyedQuery::throwIfFailed)));
+        session -> PlanRule.observer(plan -> current().ifPresent(KeyedQuery::throwIfFailed)));
     hooks.beforeExecution(
         session ->
-            Hooks.observer(
+            PlanRule.observer(
                 plan -> {
                   watchSettings(plan);
                   current().ifPresent(query -> query.onNormalized(plan));

@@ -7,8 +7,8 @@ import java.util.Set;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -22,7 +22,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>Without this rule, {@link RightsCheck} would refuse the query that infers the schema. Spark
  * would then report an unrelated error instead of the missing right.
  */
-public final class CheckFileQueryRights extends Rule<LogicalPlan> {
+public final class CheckFileQueryRights implements PlanRule {
   /** The file formats for which Spark runs a query to infer the schema. */
   private static final Set<String> FORMATS = Set.of("csv", "json", "xml");
 

@@ -9,8 +9,8 @@ import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.NamedArgumentExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Call;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
@@ -21,7 +21,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * Checks the rights for a {@code CALL} statement before analysis. {@link RightsCheck} would be too
  * late, because Spark runs procedures during analysis.
  */
-public final class CheckProcedureRights extends Rule<LogicalPlan> {
+public record CheckProcedureRights(SparkSession session) implements PlanRule {
   /**
    * The Iceberg procedures that the owner of a table may call. Each affects only the table passed
    * as its first argument.
@@ -52,12 +52,6 @@ public final class CheckProcedureRights extends Rule<LogicalPlan> {
    */
   private static final Set<String> ANY_FILE_PROCEDURES =
       Set.of("add_files", "migrate", "register_table", "rewrite_table_path", "snapshot");
-
-  private final SparkSession session;
-
-  public CheckProcedureRights(SparkSession session) {
-    this.session = session;
-  }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -10,9 +10,9 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
@@ -25,16 +25,10 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>{@link RightsCheck} would be too late. The analysis connects to a database with these options,
  * and keeps the table with them in the session's cache, from which views take it too.
  */
-public final class CheckReaderOptions extends Rule<LogicalPlan> {
+public record CheckReaderOptions(SparkSession session) implements PlanRule {
   /** The options that change neither the SQL that a database gets, nor the connection to it. */
   private static final Set<String> JDBC_TUNING =
       Set.of("batchsize", "fetchsize", "numpartitions", "querytimeout");
-
-  private final SparkSession session;
-
-  public CheckReaderOptions(SparkSession session) {
-    this.session = session;
-  }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -13,11 +13,11 @@ import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.ScriptTransformation;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
@@ -36,18 +36,12 @@ import scala.jdk.javaapi.CollectionConverters;
  * statement are already resolved, so any unresolved part is unchecked. If such a part could read
  * data or run code, the user needs the CODE right.
  */
-public final class CheckTableFormatRights extends Rule<LogicalPlan> {
+public record CheckTableFormatRights(SparkSession session) implements PlanRule {
   /**
    * While this setting is on, the user needs the CODE right. It lets a Delta table redirect to any
    * other table, without a rights check on the target.
    */
   private static final String REDIRECTS = "spark.databricks.delta.enableTableRedirectFeature";
-
-  private final SparkSession session;
-
-  public CheckTableFormatRights(SparkSession session) {
-    this.session = session;
-  }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -4,12 +4,12 @@ import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.optimizer.ReplaceCurrentLike;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
 
 /**
  * Keeps one user from getting another user's rows out of Spark's cache.
@@ -19,12 +19,7 @@ import org.libra.spark.common.PlanRewrite;
  * current_schema()} and similar functions by literals before that lookup. Views without these
  * functions are still cached only once.
  */
-public final class InlineCurrentUser extends Rule<LogicalPlan> {
-  private final SparkSession session;
-
-  public InlineCurrentUser(SparkSession session) {
-    this.session = session;
-  }
+public record InlineCurrentUser(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -10,7 +10,6 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ReplaceTable;
 import org.apache.spark.sql.catalyst.plans.logical.ReplaceTableAsSelect;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.Dataset$;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.AlterTableSetPropertiesCommand;
@@ -19,6 +18,7 @@ import org.apache.spark.sql.execution.command.AlterViewAsCommand;
 import org.apache.spark.sql.execution.command.AlterViewSchemaBindingCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.SaveAsV1TableCommand;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
@@ -34,12 +34,7 @@ import org.libra.spark.grants.Grants;
  * <p>A view runs with its owner's rights. So if a non-administrator replaces or redefines a view,
  * that user does become the new owner.
  */
-public final class KeepOwnerOnReplace extends Rule<LogicalPlan> {
-  private final SparkSession session;
-
-  public KeepOwnerOnReplace(SparkSession session) {
-    this.session = session;
-  }
+public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -5,11 +5,11 @@ import java.util.Map;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.CreateNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.execution.command.CreateDatabaseCommand;
 import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Securable;
@@ -20,7 +20,7 @@ import org.libra.spark.grants.Securable;
  * <p>Spark's own owner field is of no use for this: a Hive metastore always sets it to the user
  * that runs Spark.
  */
-public final class RecordSchemaOwner extends Rule<LogicalPlan> {
+public final class RecordSchemaOwner implements PlanRule {
   static final String OWNER = "libra.owner";
 
   /** Runs after the analysis, so that it sees each way to write a name in the same form. */

@@ -7,10 +7,10 @@ import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.TruncateTable;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
@@ -20,18 +20,12 @@ import scala.Option;
 import scala.collection.immutable.Map;
 
 /** Records the user's name in Delta and Iceberg commits, and as the owner of Iceberg views. */
-public final class RecordUserInTableFormats extends Rule<LogicalPlan> {
+public record RecordUserInTableFormats(SparkSession session) implements PlanRule {
   /** The config key that holds the name of the user who submitted the batch job. */
   public static final String BATCH_USER_KEY = "spark.libra.user";
 
   /** The property whose value Iceberg stores as the owner in a Hive metastore. */
   private static final String METASTORE_OWNER = "hive.metastore.table.owner";
-
-  private final SparkSession session;
-
-  public RecordUserInTableFormats(SparkSession session) {
-    this.session = session;
-  }
 
   /**
    * Makes Delta record the user in the {@code userMetadata} column of a table's history, because

@@ -12,12 +12,12 @@ import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.UserCode;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
@@ -38,7 +38,7 @@ import org.sparkproject.connect.grpc.ServerCall;
  * the names and types of columns, even if the plan never runs. The second check precedes the
  * execution, because a right may have been revoked since the analysis.
  */
-public final class RightsCheck extends Rule<LogicalPlan> {
+public record RightsCheck(SparkSession session) implements PlanRule {
   private static final String ERROR_CLASS = "LIBRA_PERMISSION_DENIED";
 
   /** The SQLSTATE for "insufficient privilege". */
@@ -52,12 +52,6 @@ public final class RightsCheck extends Rule<LogicalPlan> {
           + " effects, so it does not run again by itself. To allow that, set "
           + UserCode.REPEAT_KEY
           + " to true in the session.";
-
-  private final SparkSession session;
-
-  public RightsCheck(SparkSession session) {
-    this.session = session;
-  }
 
   /** Checks a plan just before its execution. */
   @Override

@@ -1,8 +1,8 @@
 package org.libra.spark.session;
 
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
 
@@ -10,12 +10,7 @@ import org.libra.spark.tables.RefreshStaleCacheEntries;
  * Records which plans a session caches. It must be the last normalization rule, because the
  * normalized plan is the key of Spark's cache.
  */
-public final class NoteCachedPlans extends Rule<LogicalPlan> {
-  private final SparkSession session;
-
-  public NoteCachedPlans(SparkSession session) {
-    this.session = session;
-  }
+public record NoteCachedPlans(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

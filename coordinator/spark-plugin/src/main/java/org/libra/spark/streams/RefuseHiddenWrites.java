@@ -3,12 +3,12 @@ package org.libra.spark.streams;
 import java.util.List;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.tables.AddTableLocks;
@@ -17,12 +17,7 @@ import org.libra.spark.tables.AddTableLocks;
  * Refuses to add files to a folder that a streaming query has written. Queries read only the files
  * in the stream's log {@code _spark_metadata}, so nobody would see the new rows.
  */
-public final class RefuseHiddenWrites extends Rule<LogicalPlan> {
-  private final SparkSession session;
-
-  public RefuseHiddenWrites(SparkSession session) {
-    this.session = session;
-  }
+public record RefuseHiddenWrites(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -15,7 +15,6 @@ import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Union;
 import org.apache.spark.sql.catalyst.plans.logical.WithCTE;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.errors.QueryCompilationErrors;
 import org.apache.spark.sql.execution.command.CreateDataSourceTableAsSelectCommand;
@@ -28,6 +27,7 @@ import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
@@ -44,13 +44,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * partitioned table takes a shared lock, because other statements drop partitions from the catalog.
  * So does an INSERT into a Hive table, because Hive's writer takes no lock for its commit.
  */
-public final class AddTableLocks extends Rule<LogicalPlan> {
-
-  private final SparkSession session;
-
-  public AddTableLocks(SparkSession session) {
-    this.session = session;
-  }
+public record AddTableLocks(SparkSession session) implements PlanRule {
 
   /**
    * Returns the commands that a plan runs: none for a query, and several for a multi-table INSERT.

@@ -9,10 +9,10 @@ import org.apache.spark.connect.proto.KeyValue;
 import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.SetCommand;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -27,7 +27,7 @@ import scala.Tuple2;
  * other value is refused. This rule handles SQL {@code SET}; {@link WarningServerCall} handles
  * Spark Connect's Config requests.
  */
-public final class IgnoreCommitProtocolSetting extends Rule<LogicalPlan> {
+public final class IgnoreCommitProtocolSetting implements PlanRule {
   private static final Logger LOG = LoggerFactory.getLogger(IgnoreCommitProtocolSetting.class);
   private static final Map<String, String> DEFAULTS =
       Map.of(

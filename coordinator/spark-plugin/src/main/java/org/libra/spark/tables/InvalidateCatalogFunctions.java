@@ -5,10 +5,10 @@ import java.util.Set;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
 import org.apache.spark.sql.catalyst.analysis.FunctionRegistryBase;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.internal.SessionState;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.PlanRule;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -18,7 +18,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>Functions have no version to compare, so they are evicted before each operation. Spark reloads
  * those that it needs.
  */
-public final class InvalidateCatalogFunctions extends Rule<LogicalPlan> {
+public final class InvalidateCatalogFunctions implements PlanRule {
   /**
    * The {@code source} values of catalog functions: {@code sql_udf} for a function written in SQL,
    * and {@code hive} for one implemented by a class.

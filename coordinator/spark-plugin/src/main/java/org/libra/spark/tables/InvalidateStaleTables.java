@@ -9,11 +9,11 @@ import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.PrivateMembers;
 
 /**
@@ -22,16 +22,10 @@ import org.libra.spark.compat.PrivateMembers;
  * <p>Spark caches the columns and files of each table that a session has read. Before analysis,
  * this rule evicts the statement's tables if they may have changed since they were cached.
  */
-public final class InvalidateStaleTables extends Rule<LogicalPlan> {
+public record InvalidateStaleTables(SparkSession session) implements PlanRule {
   /** The {@link System#nanoTime} at which the analysis of each statement began. */
   private static final Map<QueryPlanningTracker, Long> BEGAN_AT =
       new MapMaker().weakKeys().makeMap();
-
-  private final SparkSession session;
-
-  public InvalidateStaleTables(SparkSession session) {
-    this.session = session;
-  }
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -9,10 +9,10 @@ import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.catalyst.catalog.ExternalCatalogUtils;
 import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
 import scala.Option;
 import scala.collection.immutable.Map;
 import scala.jdk.javaapi.CollectionConverters;
@@ -24,7 +24,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * time. So two concurrent writes into a new folder would both add their files, whatever their mode.
  * The commit applies the mode again, under its lock.
  */
-public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
+public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
   /**
    * The write option that carries the save mode. Its name is all lower case, because Spark
    * sometimes lower-cases option names when it copies them into the job's settings.
@@ -35,12 +35,6 @@ public final class PassSaveModeToCommit extends Rule<LogicalPlan> {
   private static final String PARTITION_OPTION = "libra.static-partitions";
 
   private static final String HAS_PARTITIONS_OPTION = "libra.has-partitions";
-
-  private final SparkSession session;
-
-  public PassSaveModeToCommit(SparkSession session) {
-    this.session = session;
-  }
 
   /**
    * Returns the save mode to apply at commit if the folder has files. Dynamic partition overwrites

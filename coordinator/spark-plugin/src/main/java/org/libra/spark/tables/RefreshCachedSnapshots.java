@@ -7,7 +7,6 @@ import java.util.TreeSet;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
@@ -16,6 +15,7 @@ import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.V2TableRefreshUtil;
 import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
 
@@ -27,14 +27,7 @@ import org.libra.spark.compat.PrivateMembers;
  * that new columns resolve. It runs again before execution, because a DataFrame may have been
  * analyzed earlier.
  */
-public final class RefreshCachedSnapshots extends Rule<LogicalPlan> {
-  private final SparkSession session;
-  private final boolean isAnalyzed;
-
-  public RefreshCachedSnapshots(SparkSession session, boolean isAnalyzed) {
-    this.isAnalyzed = isAnalyzed;
-    this.session = session;
-  }
+public record RefreshCachedSnapshots(SparkSession session, boolean isAnalyzed) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {

@@ -13,7 +13,6 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.DDLUtils;
 import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
@@ -29,6 +28,7 @@ import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.TableFormats;
@@ -45,7 +45,7 @@ import scala.Option;
  * <p>A list is valid while the table's {@linkplain TableVersions version} is unchanged. If there is
  * no version, as for files read by path, the list is valid only for the request that made it.
  */
-public final class RefreshFileLists extends Rule<LogicalPlan> {
+public final class RefreshFileLists implements PlanRule {
   /**
    * Maps each file list to the table version or request id for which the list is valid. The keys
    * are weak, and are compared by identity.

@@ -20,7 +20,6 @@ import org.apache.spark.sql.catalyst.catalog.CatalogTablePartition;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
@@ -30,6 +29,7 @@ import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.PrivateMembers;
@@ -49,7 +49,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>A table's fingerprint is its {@linkplain TableVersions version}. Without a version, the files
  * are listed. Sources that have no files, such as JDBC, stay cached.
  */
-public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
+public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule {
   /**
    * The fingerprints of the sources of each cache entry. The keys are weak, and are compared by
    * identity.
@@ -68,12 +68,6 @@ public final class RefreshStaleCacheEntries extends Rule<LogicalPlan> {
 
   /** The fingerprint of a source whose folder or table no longer exists. */
   private static final String GONE = "gone";
-
-  private final SparkSession session;
-
-  public RefreshStaleCacheEntries(SparkSession session) {
-    this.session = session;
-  }
 
   /** An entry of the cache, and the current fingerprints of its sources. */
   private record Entry(CachedData cached, List<String> sources) {

@@ -8,11 +8,11 @@ import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.locks.LockRegistries;
@@ -26,7 +26,7 @@ import scala.jdk.javaapi.CollectionConverters;
  *
  * <p>Delta, Iceberg and the file sink of a stream commit atomically, so their readers go on.
  */
-public final class RefuseHalfWrittenTables extends Rule<LogicalPlan> {
+public final class RefuseHalfWrittenTables implements PlanRule {
   private static final String ERROR_CLASS = "LIBRA_TABLE_HALF_WRITTEN";
 
   /** "Object not in prerequisite state". */

@@ -26,7 +26,6 @@ import org.apache.spark.sql.catalyst.plans.logical.Aggregate;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.View;
-import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.catalyst.trees.CurrentOrigin;
 import org.apache.spark.sql.catalyst.trees.TreeNodeTag;
 import org.apache.spark.sql.classic.SparkSession;
@@ -35,6 +34,7 @@ import org.apache.spark.sql.types.MetadataBuilder;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
@@ -56,7 +56,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * So the node also returns the columns of the source. They are marked, and {@link
  * #readsHiddenColumn} finds each use of them outside of a measure.
  */
-public final class MetricViews extends Rule<LogicalPlan> {
+public record MetricViews(SparkSession session) implements PlanRule {
   private static final TreeNodeTag<Boolean> IS_RESOLVED = new TreeNodeTag<>("libra.metricView");
   private static final TreeNodeTag<Boolean> IS_MEASURE = new TreeNodeTag<>("libra.measure");
   private static final TreeNodeTag<List<Expression>> MEASURES = new TreeNodeTag<>("libra.measures");
@@ -65,12 +65,6 @@ public final class MetricViews extends Rule<LogicalPlan> {
 
   /** Is set while this rule parses a definition. */
   private static final ThreadLocal<Boolean> IS_PARSING = ThreadLocal.withInitial(() -> false);
-
-  private final SparkSession session;
-
-  public MetricViews(SparkSession session) {
-    this.session = session;
-  }
 
   /**
    * Wraps the parser of a session, so that it holds back the SQL source of a metric view.
