@@ -74,7 +74,7 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     } else {
         std::process::id()
     };
-    libra_servers::warn_of_short_lived_drivers(&loaded.config, main_process);
+    libra_drivers::warn_of_short_lived_drivers(&loaded.config, main_process);
     match &loaded.file {
         Some(file) => tracing::info!(file = %file.display(), "configuration read"),
         None => tracing::info!("no configuration file: using the defaults"),

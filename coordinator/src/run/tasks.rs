@@ -81,7 +81,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     // Batches.
     tasks.spawn(
         "batches",
-        libra_batches::run(service(), registry(), identity()),
+        libra_drivers::batches::run(service(), registry(), identity()),
     );
     tasks.spawn(
         "batch-limits",
@@ -99,8 +99,8 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn("scaling", scaling::run(registry(), service()));
     let (launcher, probe) = (Arc::clone(&parts.launcher), parts.port_probe);
     tasks.spawn(
-        "applications",
-        libra_servers::run(service(), registry(), identity(), client, launcher, probe),
+        "servers",
+        libra_drivers::servers::run(service(), registry(), identity(), client, launcher, probe),
     );
     tasks
 }

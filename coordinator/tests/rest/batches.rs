@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use http::{Method, Request};
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{BatchLaunch, LaunchBatch, Mode, PutSettings, RightsMode, Settings};
+use libra_proto::registry::{Launch, LaunchBatch, Mode, PutSettings, RightsMode, Settings};
 use libra_proto::types::PLUGIN_PROTOCOL;
 use libra_rest::HttpOptions;
 use serde_json::{Value, json};
@@ -29,10 +29,10 @@ async fn submit(node: &TestNode, body: Value) -> String {
 
 /// Launches the driver, as the controller does.
 async fn launch(node: &TestNode, id: &str, attempt: u32) {
-    let launch = BatchLaunch {
+    let launch = Launch {
         attempt,
         secret_hash: Sha256::digest(SECRET).to_vec(),
-        ..BatchLaunch::default()
+        ..Launch::default()
     };
     node.propose(Kind::LaunchBatch(LaunchBatch {
         batch: id.strip_prefix("batch-").unwrap().parse().unwrap(),

@@ -5,8 +5,8 @@
 
 use libra_proto::events::{BatchEnded, event};
 use libra_proto::registry::{
-    AdmitDriver, BatchDriver, BatchLaunch, BatchLog, BatchRecord, BatchState, CancelBatch,
-    EndBatch, LaunchBatch, Rejection, RejectionCode, StatementError, UpdateBatch, applied,
+    AdmitDriver, BatchDriver, BatchLog, BatchRecord, BatchState, CancelBatch, EndBatch, Launch,
+    LaunchBatch, Rejection, RejectionCode, StatementError, UpdateBatch, applied,
 };
 use libra_proto::types::{BatchId, ErrorClass};
 
@@ -252,7 +252,7 @@ impl Step<'_> {
 
 /// Whether `launch` is the batch's latest launch. The attempt number alone is not enough: after a change of leaders,
 /// two nodes can use the same number for different launches.
-fn is_same_launch(batch: &BatchRecord, launch: &BatchLaunch) -> bool {
+fn is_same_launch(batch: &BatchRecord, launch: &Launch) -> bool {
     let known = batch.launch.as_ref();
     known.is_some_and(|known| {
         known.attempt == launch.attempt && known.secret_hash == launch.secret_hash
@@ -260,7 +260,7 @@ fn is_same_launch(batch: &BatchRecord, launch: &BatchLaunch) -> bool {
 }
 
 /// Whether `launch` is the batch's latest launch, and adds the name that the cluster manager has given to the driver.
-fn is_late_submission(batch: &BatchRecord, launch: &BatchLaunch) -> bool {
+fn is_late_submission(batch: &BatchRecord, launch: &Launch) -> bool {
     let known = batch.launch.as_ref();
     let has_name = known.is_some_and(|known| !known.submission.is_empty());
     !has_name && !launch.submission.is_empty() && is_same_launch(batch, launch)

@@ -40,10 +40,10 @@ fn accepted(bench: &mut Bench, submit: SubmitBatch) -> (u64, bool) {
 }
 
 fn launch(batch: u64, attempt: u32, secret: &[u8]) -> Kind {
-    let launch = BatchLaunch {
+    let launch = Launch {
         attempt,
         secret_hash: secret.to_vec(),
-        ..BatchLaunch::default()
+        ..Launch::default()
     };
     Kind::LaunchBatch(LaunchBatch {
         batch,
@@ -136,11 +136,11 @@ fn the_name_of_a_driver_can_come_after_its_admission() {
     assert_eq!(other, RejectionCode::IllegalTransition, "of another leader");
     bench.done(admit(batch, "first", &SECRET));
     let named = |name: &str, secret: &[u8]| {
-        let launch = BatchLaunch {
+        let launch = Launch {
             attempt: 1,
             secret_hash: secret.to_vec(),
             submission: name.to_owned(),
-            ..BatchLaunch::default()
+            ..Launch::default()
         };
         Kind::LaunchBatch(LaunchBatch {
             batch,
@@ -260,12 +260,12 @@ fn waits(batch: u64, at_ms: u64) -> Kind {
 }
 
 fn waits_for(batch: u64, at_ms: u64, what: &str) -> Kind {
-    let launch = BatchLaunch {
+    let launch = Launch {
         attempt: 1,
         at_ms,
         secret_hash: SECRET.to_vec(),
         waits_for: what.to_owned(),
-        ..BatchLaunch::default()
+        ..Launch::default()
     };
     Kind::LaunchBatch(LaunchBatch {
         batch,

@@ -9,16 +9,17 @@ use libra_actors::LeaderRounds;
 use libra_actors::fair::model::SchedulingOrder;
 use libra_actors::ports::RegistryPort as _;
 use libra_launch::DriverState;
-use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
+use libra_proto::registry::{BatchRecord, BatchState, Launch};
 use libra_proto::types::{BatchId, PoolShare};
 use libra_raft::registry::Registry;
-use libra_service::{BackgroundService, NodeIdentity, RaftRegistry};
+use libra_service::{BackgroundService, NodeIdentity, RaftRegistry, batch_submit};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
-use super::launch::Launches;
+use super::launch::{end_failed_batch, launch, put_launch};
+use crate::launches::Launches;
 
 /// Interval between two checks of all drivers.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -40,18 +41,18 @@ const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(60);
 /// Gives drivers to batches while this node is the leader. Never returns.
 pub async fn run(service: BackgroundService, registry: RaftRegistry, identity: NodeIdentity) {
     let config = service.config();
-    let Some(launch) = config.batch_launch() else {
+    let Some(settings) = config.batch_launch() else {
         return std::future::pending().await;
     };
     let launches = Arc::new(Launches {
         service,
         registry,
         identity,
-        launcher: libra_launch::for_batches(&config, &launch),
-        launch,
+        launcher: libra_launch::for_batches(&config, &settings),
     });
     let mut controller = Controller {
         launches,
+        settings,
         leads_since: None,
         drivers: BTreeMap::new(),
         machines: Vec::new(),
@@ -63,6 +64,8 @@ pub async fn run(service: BackgroundService, registry: RaftRegistry, identity: N
 
 struct Controller {
     launches: Arc<Launches>,
+    /// Where drivers run.
+    settings: libra_config::Launch,
     /// When this node became the leader; `None` if it is not the leader.
     leads_since: Option<Instant>,
     /// What this process knows of the drivers of unfinished batches.
@@ -157,7 +160,7 @@ impl Controller {
         let room = MAX_SUBMISSIONS.saturating_sub(submitting.len());
         let config = self.launches.service.config();
         let order = SchedulingOrder::from(config.spark.scheduler_mode);
-        let defaults = [&self.launches.launch.conf, &config.spark.conf];
+        let defaults = [&self.settings.conf, &config.spark.conf];
         let next = self.launches.registry.view(|registry| {
             let launched = registry.launched_batches();
             let free = registry.max_launched_batches().saturating_sub(launched);
@@ -192,7 +195,8 @@ impl Controller {
 
     fn launch(&mut self, batch: Arc<BatchRecord>) {
         let id = BatchId(batch.batch);
-        let task = tokio::spawn(Arc::clone(&self.launches).launch(batch));
+        let conf = batch_submit(&self.launches.service.config(), &self.settings, &batch).conf;
+        let task = tokio::spawn(launch(Arc::clone(&self.launches), batch, conf));
         let driver = Watched {
             submission: Some(task),
             ..Watched::default()
@@ -235,7 +239,9 @@ impl Controller {
         for (id, _) in ended {
             let record = self.launches.registry.view(|it| it.batch(id).cloned());
             match record {
-                Some(batch) if batch.driver.is_some() => forget(&self.launches, &batch),
+                Some(batch) if batch.driver.is_some() => {
+                    self.launches.forget(submission_of(&batch))
+                }
                 Some(batch) => kill(&self.launches, &batch),
                 None => {}
             }
@@ -296,18 +302,22 @@ impl Controller {
         match act {
             Act::Launch => {
                 tracing::info!(batch = %id, attempt = launch.attempt, "launching the driver of a batch again");
-                forget(&self.launches, &batch);
+                self.launches.forget(launch.submission);
                 self.launch(batch);
             }
             Act::RecordWait(waits_for) => {
-                let launch = BatchLaunch {
+                let launch = Launch {
                     waits_for,
                     ..launch
                 };
-                self.launches.record(&batch, &launch).await;
+                self.launches.propose(put_launch(id, launch)).await;
             }
             Act::Kill => kill(&self.launches, &batch),
-            Act::Fail(reason) => self.launches.fail(&batch, launch.attempt, &reason).await,
+            Act::Fail(reason) => {
+                self.launches
+                    .propose(end_failed_batch(id, launch.attempt, &reason))
+                    .await;
+            }
             Act::Lose(reason) => {
                 tracing::warn!(batch = %id, reason, "the driver of a batch is lost");
                 self.launches.service.end_lost_batch(id, &reason).await;
@@ -329,24 +339,17 @@ async fn forget_leftovers(launches: Arc<Launches>) {
 }
 
 fn kill(launches: &Arc<Launches>, batch: &BatchRecord) {
-    if let Some(submission) = submission_of(batch) {
+    let submission = submission_of(batch);
+    if !submission.is_empty() {
         let launches = Arc::clone(launches);
         let id = BatchId(batch.batch).to_string();
         tokio::spawn(async move { launches.launcher.kill(&id, &submission).await });
     }
 }
 
-fn forget(launches: &Arc<Launches>, batch: &BatchRecord) {
-    if let Some(submission) = submission_of(batch) {
-        let launches = Arc::clone(launches);
-        tokio::spawn(async move { launches.launcher.forget(&submission).await });
-    }
-}
-
-/// The id that the cluster manager has given to the latest driver; `None` if there is no id.
-fn submission_of(batch: &BatchRecord) -> Option<String> {
-    let launch = batch.launch.as_ref()?;
-    Some(launch.submission.clone()).filter(|it| !it.is_empty())
+/// The id that the cluster manager has given to the latest driver; empty if there is no id.
+fn submission_of(batch: &BatchRecord) -> String {
+    batch.launch.clone().unwrap_or_default().submission
 }
 
 fn shares(registry: &Registry) -> BTreeMap<String, PoolShare> {

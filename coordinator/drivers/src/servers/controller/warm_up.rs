@@ -32,17 +32,17 @@ impl Controller {
     pub(super) fn warm_up(&mut self, server: &ServerRecord) -> Option<command::Kind> {
         let id = server.id.as_str();
         let has_executor = server.driver.as_ref().is_some_and(|it| it.executors > 0);
-        if has_executor && self.registry.view(|it| it.slots_taken(id) > 0) {
+        if has_executor && self.launches.registry.view(|it| it.slots_taken(id) > 0) {
             // Users already work on it. The warm-up could wait for their cores, and the group would not grow meanwhile.
             return Some(put_server(ServerRecord {
                 warm: true,
                 ..server.clone()
             }));
         }
-        if !self.warming.contains_key(id) && self.registry.view(|it| is_wanted(it, id)) {
+        if !self.warming.contains_key(id) && self.launches.registry.view(|it| is_wanted(it, id)) {
             let task = run(
-                self.service.clone(),
-                self.registry.clone(),
+                self.launches.service.clone(),
+                self.launches.registry.clone(),
                 id.to_owned(),
                 self.client,
             );

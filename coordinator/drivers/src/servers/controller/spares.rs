@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Controller;
-use crate::decide;
+use crate::servers::decide;
 
 /// Delay before Libra replaces a spare server that a session has taken. The delay gives priority to the session's first
 /// statement.
@@ -30,11 +30,12 @@ struct Plan {
 impl Controller {
     /// Launches and ends spare servers until each exclusive group has as many as it wants.
     pub(super) async fn keep_spares(&mut self, config: &Config) {
-        let now_ms = self.service.now_ms();
+        let now_ms = self.launches.service.now_ms();
         let Plan {
             ends: mut changes,
             launches,
         } = self
+            .launches
             .registry
             .view(|registry| plan(registry, config, now_ms));
         self.missing_since
@@ -51,7 +52,7 @@ impl Controller {
             }
         }
         for change in changes {
-            self.propose(change).await;
+            self.launches.propose(change).await;
         }
     }
 }

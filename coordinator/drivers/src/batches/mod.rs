@@ -4,9 +4,8 @@
 //! queued batches a driver, and watches the drivers. If another node becomes the leader, it can safely repeat each
 //! step: the registry admits only one driver for a batch, and the driver asks before the program starts.
 //!
-//! - [`decide`] has the rules: which batch is next, and what follows from the state of a driver.
-//! - `launch` launches one driver. [`libra_launch`] talks to the cluster manager.
-//! - The driver is the class `BatchDriver` of `coordinator/spark-plugin`. It reports to [`libra_service`].
+//! - `decide` has the rules: which batch is next, and what follows from the state of a driver.
+//! - The driver is the class `BatchDriver` of `coordinator/spark-plugin`.
 
 mod controller;
 mod decide;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use attempt::Attempt;
 use futures::future::{BoxFuture, join_all};
-use libra_actors::ports::{Proposed, RegistryPort as _};
+use libra_actors::ports::RegistryPort as _;
 use libra_actors::spark::ClientOptions;
 use libra_config::Config;
 use libra_launch::Launcher;
@@ -27,6 +27,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed, REPORT_TIMEOUT};
+use crate::launches::Launches;
 
 /// Interval between two checks of all servers.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -46,15 +47,17 @@ pub async fn run(
     launcher: Arc<dyn Launcher>,
     port_probe: PortProbe,
 ) {
-    let launches = service.config().spark.launch.master.is_some();
+    let has_master = service.config().spark.launch.master.is_some();
     let mut controller = Controller {
-        launcher: Arc::clone(&launcher),
         port_probe,
         exits: Arc::default(),
         launch_hash: libra_launch::launch_hash(&service.config()),
-        service,
-        registry,
-        identity,
+        launches: Arc::new(Launches {
+            service,
+            registry,
+            identity,
+            launcher: Arc::clone(&launcher),
+        }),
         client,
         attempts: BTreeMap::new(),
         contacts: BTreeMap::new(),
@@ -63,9 +66,9 @@ pub async fn run(
         missing_since: BTreeMap::new(),
         submissions: BTreeSet::new(),
     };
-    let _maintenance = launches
+    let _maintenance = has_master
         .then(|| AbortOnDropHandle::new(tokio::spawn(async move { launcher.maintain().await })));
-    let mut clock = libra_actors::every(if launches { INTERVAL } else { IDLE_INTERVAL });
+    let mut clock = libra_actors::every(if has_master { INTERVAL } else { IDLE_INTERVAL });
     loop {
         tokio::select! {
             _ = clock.tick() => {}
@@ -77,11 +80,8 @@ pub async fn run(
 
 /// What [`run`] knows about the servers. The key of each map is the server's id.
 struct Controller {
-    service: BackgroundService,
-    registry: RaftRegistry,
-    identity: NodeIdentity,
+    launches: Arc<Launches>,
     client: ClientOptions,
-    launcher: Arc<dyn Launcher>,
     port_probe: PortProbe,
     /// Starts a check as soon as a driver has ended. So its sessions do not wait for the next tick.
     exits: Arc<Notify>,
@@ -116,10 +116,10 @@ struct Server {
 
 impl Controller {
     async fn look(&mut self) {
-        let config = self.service.config();
-        let is_leader = self.registry.leadership().borrow().is_some();
-        let node = self.registry.node_id().0;
-        let all: Vec<Server> = self.registry.view(|registry| {
+        let config = self.launches.service.config();
+        let is_leader = self.launches.registry.leadership().borrow().is_some();
+        let node = self.launches.registry.node_id().0;
+        let all: Vec<Server> = self.launches.registry.view(|registry| {
             let servers = registry.launched_servers().map(|record| Server {
                 is_controller: registry
                     .controller_of(record)
@@ -134,11 +134,11 @@ impl Controller {
         for server in &all {
             let observed = self.observe(&config, server);
             let server = &server.record;
-            self.tend_process(server, &observed);
+            self.drop_finished_attempt(server, &observed);
             if let Some(act) = decide::next_act(server, &observed)
                 && let Some(change) = self.carry_out(&config, server, act).await
             {
-                self.propose(change).await;
+                self.launches.propose(change).await;
             }
         }
         if is_leader {
@@ -160,7 +160,8 @@ impl Controller {
         self.attempts.retain(|id, _| exists(id));
         self.killings.retain(|id, _| exists(id));
         let warms_up = |id: &str| {
-            self.registry
+            self.launches
+                .registry
                 .view(|registry| warm_up::is_wanted(registry, id))
         };
         self.warming
@@ -175,9 +176,8 @@ impl Controller {
         let launches = all.iter().filter_map(|it| it.record.launch.as_ref());
         let named = launches.map(|it| it.submission.clone()).collect();
         for submission in std::mem::replace(&mut self.submissions, named) {
-            if !submission.is_empty() && !self.submissions.contains(&submission) {
-                let launcher = Arc::clone(&self.launcher);
-                tokio::spawn(async move { launcher.forget(&submission).await });
+            if !self.submissions.contains(&submission) {
+                self.launches.forget(submission);
             }
         }
     }
@@ -195,7 +195,7 @@ impl Controller {
         for (id, state) in join_all(probes).await {
             let contact = self.contacts.entry(id.clone()).or_default();
             contact.since.get_or_insert_with(Instant::now);
-            let is_down = self.service.options().endpoints.is_up(id) == Some(false);
+            let is_down = self.launches.service.options().endpoints.is_up(id) == Some(false);
             contact.down_since = is_down.then(|| contact.down_since.unwrap_or(now));
             let (refused, unreachable) = (contact.refused_since, contact.unreachable_since);
             contact.refused_since = (state == PortState::Refused).then(|| refused.unwrap_or(now));
@@ -207,30 +207,34 @@ impl Controller {
     fn observe(&mut self, config: &Config, server: &Server) -> Observed {
         let record = &server.record;
         let launch = record.launch.clone().unwrap_or_default();
-        let is_launcher = launch.node_id == self.registry.node_id().0;
+        let is_launcher = launch.node_id == self.launches.registry.node_id().0;
         let attempt = self.attempts.get_mut(&record.id);
         let process = attempt.map(|it| it.observe(record.driver.is_some()));
         let contact = self.contacts.get(&record.id);
         let elapsed = |since: Option<Instant>| since.map(|since| since.elapsed());
-        let reported = self.service.last_driver_report(&record.id);
+        let reported = self.launches.service.last_driver_report(&record.id);
         Observed {
-            now_ms: self.service.now_ms(),
+            now_ms: self.launches.service.now_ms(),
             is_controller: server.is_controller,
             has_master: config.spark.launch.master.is_some(),
             is_launcher,
-            has_launched_since_start: is_launcher && launch.boot_id == self.identity.boot_id(),
-            is_launcher_up: self.registry.is_up(launch.node_id, &launch.boot_id),
+            has_launched_since_start: is_launcher
+                && launch.boot_id == self.launches.identity.boot_id(),
+            is_launcher_up: self
+                .launches
+                .registry
+                .is_up(launch.node_id, &launch.boot_id),
             process,
             down: elapsed(contact.and_then(|contact| contact.down_since)),
-            defect: self.service.options().endpoints.defect(&record.id),
+            defect: self.launches.service.options().endpoints.defect(&record.id),
             refused: elapsed(contact.and_then(|contact| contact.refused_since)),
             unreachable: elapsed(contact.and_then(|contact| contact.unreachable_since)),
             silence: elapsed(contact.and_then(|contact| reported.max(contact.since))),
         }
     }
 
-    /// Stops watching a launch that is over, and stops submitting the driver of a server that must end.
-    fn tend_process(&mut self, server: &ServerRecord, observed: &Observed) {
+    /// Stops watching a launch that is over.
+    fn drop_finished_attempt(&mut self, server: &ServerRecord, observed: &Observed) {
         let id = &server.id;
         let state = server.state();
         if !decide::needs_process(server, observed) {
@@ -245,10 +249,6 @@ impl Controller {
                 );
             }
             self.attempts.remove(id);
-        } else if state == ServerState::Ending
-            && let Some(attempt) = self.attempts.get(id)
-        {
-            attempt.unwanted.cancel();
         }
     }
 
@@ -274,7 +274,10 @@ impl Controller {
             }
             Act::Fail(reason) => return Some(end_failed_server(server, &reason)),
             Act::FailUnreported => {
-                let own = self.service.rest_urls(self.registry.node_id().0);
+                let own = self
+                    .launches
+                    .service
+                    .rest_urls(self.launches.registry.node_id().0);
                 let reason = format!(
                     "its driver has not reached Libra at {} within {} s; is that an address for Spark's cluster? \
                      libra.node.advertise-http sets it",
@@ -290,9 +293,9 @@ impl Controller {
                     reason,
                     "a Spark server is lost"
                 );
-                let now_ms = self.service.now_ms();
+                let now_ms = self.launches.service.now_ms();
                 let end = |registry: &Registry| end_lost_server(registry, server, reason, now_ms);
-                return Some(self.registry.view(end));
+                return Some(self.launches.registry.view(end));
             }
             Act::MeasureSilence => {
                 let contact = self.contacts.entry(id.clone()).or_default();
@@ -301,11 +304,11 @@ impl Controller {
             }
             Act::WarmUp => return self.warm_up(server),
             Act::KillAndForget(submission) => {
-                self.launcher.kill(id, &submission).await;
+                self.launches.launcher.kill(id, &submission).await;
                 true
             }
             Act::Kill(submission) => {
-                let kill = attempt::kill(Arc::clone(&self.launcher), id.clone(), submission);
+                let kill = Arc::clone(&self.launches).kill_until_gone(id.clone(), submission);
                 let start = || AbortOnDropHandle::new(tokio::spawn(kill));
                 let killing = self.killings.entry(id.clone()).or_insert_with(start);
                 killing.is_finished()
@@ -314,22 +317,6 @@ impl Controller {
         };
         let id = id.clone();
         is_gone.then(|| Change::RemoveServer(RemoveServer { id }))
-    }
-
-    /// Proposes a change of a server. Returns whether the registry has applied the change. A proposal fails if
-    /// the server has changed meanwhile or if there is no leader. The next check then decides again.
-    async fn propose(&self, change: Change) -> bool {
-        match self.registry.propose(change).await {
-            Proposed::Applied(_) => true,
-            Proposed::Rejected(rejection) => {
-                tracing::debug!(?rejection, "change of a server refused");
-                false
-            }
-            Proposed::Unknown(reason) => {
-                tracing::debug!(reason, "no answer to a change of a server");
-                false
-            }
-        }
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use libra_actors::ports::RegistryPort as _;
 use libra_config::{Config, Manager, STOP_SETTINGS};
-use libra_launch::{Conf, LaunchSpec, new_secret};
-use libra_proto::registry::{Launch, NoteLaunchHash, SchedulingMode, ServerRecord, command};
+use libra_launch::Conf;
+use libra_proto::registry::{NoteLaunchHash, SchedulingMode, ServerRecord, command};
 use libra_service::put_server;
 
 use super::Controller;
@@ -25,58 +25,48 @@ const OWN_JAVA_OPTIONS: &str = "--add-opens=java.base/java.nio=ALL-UNNAMED \
 impl Controller {
     /// Tells the registry with what this node would launch servers. Once all nodes agree, other servers are replaced.
     pub(super) async fn report_launch_hash(&self) {
-        let is_news = self.registry.view(|registry| {
-            let node = registry.node(self.registry.node_id());
+        let is_news = self.launches.registry.view(|registry| {
+            let node = registry.node(self.launches.registry.node_id());
             node.is_some_and(|it| it.launch_hash != self.launch_hash)
         });
         if is_news {
             let hash = self.launch_hash.clone();
-            self.propose(command::Kind::NoteLaunchHash(NoteLaunchHash { hash }))
+            self.launches
+                .propose(command::Kind::NoteLaunchHash(NoteLaunchHash { hash }))
                 .await;
         }
     }
 
     /// Launches a server. `failures` is the number of its drivers that have died during startup.
     pub(super) async fn launch(&mut self, config: &Config, server: &ServerRecord, failures: u32) {
-        let (secret, secret_hash) = new_secret();
-        let before = server.launch.as_ref();
-        let attempt = before.map_or(0, |it| it.attempt).saturating_add(1);
-        let launch = Launch {
-            attempt,
-            failures,
-            node_id: self.registry.node_id().0,
-            boot_id: self.identity.boot_id(),
-            at_ms: self.service.now_ms(),
-            secret_hash,
-            launch_hash: self.launch_hash.clone(),
-            ..Launch::default()
-        };
-        let server = ServerRecord {
-            launch: Some(launch),
-            driver: None,
-            ..server.clone()
-        };
-        // Before the submission, the registry must show that a driver may exist.
-        if !self.propose(put_server(server.clone())).await {
-            return;
-        }
         let is_shared = server.is_elastic();
-
-        let (id, session_id) = (server.id, server.session_id);
-        tracing::info!(server = id, session_id, attempt, "launching a Spark server");
+        let (id, session_id) = (server.id.clone(), &server.session_id);
         let name = match session_id.as_str() {
             _ if is_shared => format!("libra {id}"),
             "" => "libra standby".to_owned(),
             session => format!("libra {session}"),
         };
-        let spec = LaunchSpec {
-            id: id.clone(),
-            attempt,
-            secret,
-            coordinators: self.service.rest_urls(self.registry.node_id().0),
-            conf: server_conf(config, name, server.conf, is_shared),
+        let conf = server_conf(config, name, server.conf.clone(), is_shared);
+        let (mut launch, spec) = self
+            .launches
+            .prepare(id.clone(), server.launch.as_ref(), conf);
+        launch.failures = failures;
+        launch.launch_hash.clone_from(&self.launch_hash);
+        let launched = ServerRecord {
+            launch: Some(launch),
+            driver: None,
+            ..server.clone()
         };
-        let attempt = Attempt::start(Arc::clone(&self.launcher), spec, Arc::clone(&self.exits));
+        if !self.launches.propose(put_server(launched)).await {
+            return;
+        }
+        tracing::info!(
+            server = id,
+            session_id,
+            attempt = spec.attempt,
+            "launching a Spark server"
+        );
+        let attempt = Attempt::start(Arc::clone(&self.launches), spec, Arc::clone(&self.exits));
         self.attempts.insert(id, attempt);
     }
 }

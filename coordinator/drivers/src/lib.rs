@@ -1,19 +1,15 @@
-//! The Spark servers that Libra launches itself: the elastic and the exclusive servers of its server groups.
+//! Launches, watches and ends the drivers of Spark servers and of batches.
 //!
-//! A server is in the registry before it is launched. Its controller is the node that looks after it: the owner of its
-//! session, or the node that its record names, or else the leader. If another node becomes the controller, it can safely
-//! repeat each step: the registry accepts only one driver for a server, and refuses changes that are based on an old
-//! revision.
+//! `launches` has the steps that are the same for all drivers. [`servers`] and [`batches`] decide when to take them: a
+//! lost server is replaced, but a batch runs at most once. [`libra_launch`] talks to the cluster manager, and drivers
+//! report to [`libra_service`].
 //!
-//! - `controller` collects what this node observes, and carries out the next step. [`decide`] chooses the step.
-//! - [`libra_launch`] talks to the cluster manager. Drivers report to [`libra_service`].
-//!
-//! **Invariant:** the controller uses no file, process or socket of its own, so that it can run in a simulation.
+//! **Invariant:** this crate uses no file, process or socket of its own, so that it can run in a simulation.
 
-mod controller;
-mod decide;
+pub mod batches;
+mod launches;
+pub mod servers;
 
-pub use controller::run;
 use libra_config::{Config, DeployMode};
 
 /// Warns if drivers run on this machine, but would end with Libra's container or service. `main_process` is the id of

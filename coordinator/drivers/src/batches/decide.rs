@@ -8,7 +8,7 @@ use std::time::Duration;
 use libra_actors::fair::allocate::assignments;
 use libra_actors::fair::model::{Candidate, Contender, SchedulingOrder};
 use libra_launch::{DriverState, ListedDriver, mebibytes};
-use libra_proto::registry::{BatchLaunch, BatchRecord, BatchState};
+use libra_proto::registry::{BatchRecord, BatchState};
 use libra_proto::types::{BatchId, JobId, PoolShare};
 use libra_service::batch_application_id;
 
@@ -77,7 +77,10 @@ pub(crate) fn needs_state(batch: &BatchRecord, observed: &Observed) -> bool {
 
 /// Whether the registry has the driver's submission id, which is needed to ask the cluster manager about the driver.
 fn has_submission(batch: &BatchRecord) -> bool {
-    launch_of(batch).is_some_and(|launch| !launch.submission.is_empty())
+    batch
+        .launch
+        .as_ref()
+        .is_some_and(|launch| !launch.submission.is_empty())
 }
 
 /// Decides the next step for a batch; `None` if there is nothing to do.
@@ -94,7 +97,7 @@ pub(crate) fn next_act(batch: &BatchRecord, observed: &Observed) -> Option<Act> 
 }
 
 fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
-    let launch = launch_of(batch)?;
+    let launch = batch.launch.as_ref()?;
     if observed.is_submitting {
         return None;
     }
@@ -159,10 +162,6 @@ pub(crate) fn is_leftover(driver: &ListedDriver, batch: Option<&BatchRecord>) ->
     batch.is_some_and(|batch| {
         batch.state().has_ended() && batch_application_id(batch) == driver.application
     })
-}
-
-fn launch_of(batch: &BatchRecord) -> Option<&BatchLaunch> {
-    batch.launch.as_ref()
 }
 
 /// Chooses the queued batches that get a driver now. Pools share the drivers in the same way as Spark's slots.

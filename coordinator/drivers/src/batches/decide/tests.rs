@@ -1,13 +1,13 @@
-use libra_proto::registry::{BatchDriver, BatchProgram};
+use libra_proto::registry::{BatchDriver, BatchProgram, Launch};
 
 use super::*;
 
 /// A batch, and what the leader observes. `facts` lists the differences from a batch that another node has just
 /// launched. `age` is the time since the launch. Times are in seconds.
 fn case(state: BatchState, facts: &str) -> (BatchRecord, Observed) {
-    let mut launch = BatchLaunch {
+    let mut launch = Launch {
         attempt: 1,
-        ..BatchLaunch::default()
+        ..Launch::default()
     };
     let mut batch = BatchRecord::default();
     batch.set_state(state);
