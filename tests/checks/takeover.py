@@ -67,7 +67,7 @@ class Cluster:
 
     def drivers(self):
         """The process ids of the applications that the coordinator has launched."""
-        pattern = f"SparkSubmit .*{PLUGIN}Application .*{self.ports['HTTP']}"
+        pattern = f"SparkSubmit .*{PLUGIN}ServerDriver .*{self.ports['HTTP']}"
         return [int(pid) for pid in subprocess.check_output(["pgrep", "-f", pattern]).split()]
 
     def end_drivers(self):

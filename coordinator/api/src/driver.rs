@@ -1,4 +1,4 @@
-//! Messages between a coordinator and the driver of a Spark application that Libra has launched. Not part of the
+//! Messages between a coordinator and the driver of a Spark server that Libra has launched. Not part of the
 //! public API.
 
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ pub enum DriverPhase {
 /// A driver's report to a coordinator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct DriverReport {
+pub struct ServerDriverReport {
     /// Random id of the driver process, which the process generates at its start.
     pub driver: String,
     pub phase: DriverPhase,
@@ -50,9 +50,9 @@ pub struct DriverReport {
     pub reason: String,
 }
 
-/// A coordinator's response to a [`DriverReport`].
+/// A coordinator's response to a [`ServerDriverReport`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DriverResponse {
+pub struct ServerDriverResponse {
     /// False = the driver must stop.
     pub wanted: bool,
     /// The REST addresses of all coordinators.
@@ -77,8 +77,8 @@ mod tests {
 
     #[test]
     fn the_messages_of_drivers_are_as_in_the_examples() {
-        check::<DriverReport>("application-report");
-        check::<DriverResponse>("application-response");
+        check::<ServerDriverReport>("server-report");
+        check::<ServerDriverResponse>("server-response");
         check::<BatchDriverReport>("batch-report");
         check::<BatchDriverResponse>("batch-response");
         check::<LogLength>("batch-log-length");

@@ -34,7 +34,7 @@ pub use batch_driver::{
 };
 pub use change::{ChangePoolRequest, FieldChanges, PutPoolRequest, PutServerGroupRequest};
 pub use cluster::{Cluster, Node};
-pub use driver::{DriverPhase, DriverReport, DriverResponse};
+pub use driver::{DriverPhase, ServerDriverReport, ServerDriverResponse};
 pub use http::http_client;
 pub use me::Me;
 pub use moment::{ALLOWED_DURATIONS, ALLOWED_TIMES, parse_duration, parse_time};

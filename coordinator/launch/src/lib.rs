@@ -32,7 +32,7 @@ use standalone::Standalone;
 use uuid::Uuid;
 
 /// The main classes of drivers, in Libra's plug-in.
-const SERVER_CLASS: &str = "org.libra.spark.Application";
+const SERVER_CLASS: &str = "org.libra.spark.ServerDriver";
 const BATCH_CLASS: &str = "org.libra.spark.BatchDriver";
 /// The driver of a batch only starts the user's program and copies its output, so it needs little memory. But Java keeps
 /// the index of each of Spark's jars in the heap: with Amazon's SDK among them, a driver begins with 80 MB.

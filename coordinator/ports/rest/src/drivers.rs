@@ -1,5 +1,5 @@
-//! Routes for the driver processes of Spark applications and batches that Libra has launched. Requests need no user
-//! credential: a driver sends the secret of its application or batch, and anybody may download Libra's Spark plug-in.
+//! Routes for the driver processes of Spark servers and batches that Libra has launched. Requests need no user
+//! credential: a driver sends the secret of its server or batch, and anybody may download Libra's Spark plug-in.
 
 use axum::body::Body;
 use axum::extract::{Path, Query, Request, State};
@@ -9,7 +9,9 @@ use axum::{Extension, Json, Router};
 use bytes::BytesMut;
 use futures::TryStreamExt as _;
 use http::{HeaderMap, StatusCode, header};
-use libra_api::{BatchDriverReport, BatchDriverResponse, DriverReport, DriverResponse, LogLength};
+use libra_api::{
+    BatchDriverReport, BatchDriverResponse, LogLength, ServerDriverReport, ServerDriverResponse,
+};
 use libra_proto::types::{LockAnswer, LockReport};
 use libra_service::plugin::{self, JAR_PATH};
 use serde::Deserialize;
@@ -31,20 +33,20 @@ pub(super) fn routes() -> Router<Api> {
         .route("/spark/batches/{id}/locks", post(locks_of_batch))
         .route("/spark/batches/{id}/log", put(log_of_batch))
         .route("/spark/batches/{id}/files/{name}", get(file_of_batch))
-        .route("/spark/applications/{id}", post(report))
+        .route("/spark/servers/{id}", post(report))
         .route(JAR_PATH, get(plugin))
 }
 
 async fn report(
     State(api): State<Api>,
     Path(id): Path<String>,
-    Json(report): Json<DriverReport>,
-) -> Result<Json<DriverResponse>, Problem> {
+    Json(report): Json<ServerDriverReport>,
+) -> Result<Json<ServerDriverResponse>, Problem> {
     let caller = api.services().core.caller(Instant::now());
     let response = api
         .services()
         .servers
-        .on_driver_report(&caller, &id, report)
+        .on_server_report(&caller, &id, report)
         .await?;
     Ok(Json(response))
 }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use libra_api::{DriverPhase, DriverReport, DriverResponse};
+use libra_api::{DriverPhase, ServerDriverReport, ServerDriverResponse};
 use libra_proto::registry::{
     Driver, EndServer, Launch, NextServer, NodeRecord, PutServer, RemoveServer, ServerRecord,
     ServerState, command,
@@ -93,12 +93,12 @@ impl ServerService {
     ///
     /// # Errors
     /// When there is no leader.
-    pub async fn on_driver_report(
+    pub async fn on_server_report(
         &self,
         caller: &Caller,
         id: &str,
-        report: DriverReport,
-    ) -> Result<DriverResponse, ServiceError> {
+        report: ServerDriverReport,
+    ) -> Result<ServerDriverResponse, ServiceError> {
         let until = Instant::now() + MAX_RESPONSE_DELAY;
         if self.core.view(|registry| registry.server(id).is_some()) {
             self.driver_reports
@@ -127,7 +127,7 @@ impl ServerService {
         if !wanted {
             self.driver_reports.lock().remove(id);
         }
-        Ok(DriverResponse {
+        Ok(ServerDriverResponse {
             wanted,
             coordinators: self.rest_urls_for(id),
         })
@@ -183,7 +183,7 @@ impl ServerService {
 
 impl BackgroundService {
     /// Returns when the server's driver last sent a report to this node; `None` if it has sent none.
-    pub fn last_driver_report(&self, server: &str) -> Option<Instant> {
+    pub fn last_server_report(&self, server: &str) -> Option<Instant> {
         self.servers.driver_reports.lock().get(server).copied()
     }
 }
@@ -197,7 +197,7 @@ fn is_driver(server: &ServerRecord, driver: &str) -> bool {
 fn handle_report(
     registry: &Registry,
     id: &str,
-    report: &DriverReport,
+    report: &ServerDriverReport,
     now_ms: u64,
 ) -> (bool, Option<command::Kind>) {
     let Some(known) = registry.server(id) else {
@@ -244,7 +244,7 @@ fn handle_report(
     }
 }
 
-fn knows_secret(known: &ServerRecord, report: &DriverReport) -> bool {
+fn knows_secret(known: &ServerRecord, report: &ServerDriverReport) -> bool {
     let expected = known
         .launch
         .as_ref()
@@ -255,7 +255,7 @@ fn knows_secret(known: &ServerRecord, report: &DriverReport) -> bool {
 
 /// Returns the server's new record, with the address of its driver. The secret of the launch is removed from the
 /// record, so that nobody can use the secret again.
-fn ready(known: &ServerRecord, report: &DriverReport) -> ServerRecord {
+fn ready(known: &ServerRecord, report: &ServerDriverReport) -> ServerRecord {
     let mut next = known.clone();
     next.set_state(ServerState::Ready);
     next.launch = next.launch.map(|launch| Launch {
@@ -276,7 +276,7 @@ fn ready(known: &ServerRecord, report: &DriverReport) -> ServerRecord {
     next
 }
 
-fn new_executors(known: &ServerRecord, report: &DriverReport) -> Option<command::Kind> {
+fn new_executors(known: &ServerRecord, report: &ServerDriverReport) -> Option<command::Kind> {
     let before = known.driver.as_ref()?;
     let driver = Driver {
         executors: report.executors,

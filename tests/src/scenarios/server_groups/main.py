@@ -313,7 +313,7 @@ def kill_driver(server):
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             is_ours = os.getpgid(int(process.name)) == ARGS.worker_group
-            if is_ours and f"org.libra.spark.Application\0{server}\0" in (process / "cmdline").read_text():
+            if is_ours and f"org.libra.spark.ServerDriver\0{server}\0" in (process / "cmdline").read_text():
                 return os.kill(int(process.name), signal.SIGKILL)
     raise RuntimeError(f"{server} has no driver")
 

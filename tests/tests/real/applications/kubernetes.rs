@@ -191,7 +191,7 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
     let container = &pod["spec"]["containers"][0];
     let arguments = container["args"].to_string();
     for expected in [
-        "org.libra.spark.Application",
+        "org.libra.spark.ServerDriver",
         "local:///opt/libra/libra-spark.jar",
         libra.api.base(),
     ] {

@@ -18,7 +18,7 @@ fn driver_pids(libra: &Libra) -> Result<Vec<u32>> {
         // The process may have ended meanwhile.
         let command = fs::read_to_string(entry.path().join("cmdline")).unwrap_or_default();
         let is_driver =
-            command.contains("org.libra.spark.Application") && command.contains(libra.api.base());
+            command.contains("org.libra.spark.ServerDriver") && command.contains(libra.api.base());
         found.extend(
             entry
                 .file_name()

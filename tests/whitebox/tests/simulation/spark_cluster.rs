@@ -1,4 +1,4 @@
-//! A cluster manager for the servers that Libra launches. Each driver reports like the plug-in's `Application`, and
+//! A cluster manager for the servers that Libra launches. Each driver reports like the plug-in's `ServerDriver`, and
 //! serves a stub on the host of Spark.
 //!
 //! Submissions and reports do not cross the simulated network. A report fails only if its node is down or has no leader.
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use libra_api::{DriverPhase, DriverReport};
+use libra_api::{DriverPhase, ServerDriverReport};
 use libra_launch::{DriverState, LaunchSpec, Launcher, SubmitError};
 use libra_tests::stub::engine::{Execution, Settings};
 use libra_tests::stub::net::Listener as _;
@@ -218,7 +218,7 @@ impl Process {
     async fn report(&mut self, phase: DriverPhase) -> Option<bool> {
         for url in self.spec.coordinators.clone() {
             let node = NODES.into_iter().find(|it| url.contains(&host(*it)))?;
-            let report = DriverReport {
+            let report = ServerDriverReport {
                 driver: format!("driver-{}", self.index),
                 phase,
                 secret: Some(self.spec.secret.clone()),
@@ -238,7 +238,7 @@ impl Process {
                     inside
                         .service
                         .servers
-                        .on_driver_report(&caller, &id, report),
+                        .on_server_report(&caller, &id, report),
                 )
                 .await
             });

@@ -16,7 +16,7 @@ const SHARED_SERVER: &str = "spark.libra.sharedServer";
 const JAVA_OPTIONS: &str = "spark.driver.extraJavaOptions";
 /// Java options of every driver:
 /// - `--add-opens`: spark-submit sets these options only for drivers on its own machine. Without `java.nio` and
-///   `sun.nio.ch`, commands that return rows fail. With `java.util`, the plug-in's class `Application` can set the
+///   `sun.nio.ch`, commands that return rows fail. With `java.util`, the plug-in's class `ServerDriver` can set the
 ///   Python interpreter for user-defined functions.
 /// - `ExitOnOutOfMemoryError` ends a driver that is out of memory. Otherwise it would keep running without answering.
 const OWN_JAVA_OPTIONS: &str = "--add-opens=java.base/java.nio=ALL-UNNAMED \

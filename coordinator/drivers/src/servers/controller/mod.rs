@@ -212,7 +212,7 @@ impl Controller {
         let process = attempt.map(|it| it.observe(record.driver.is_some()));
         let contact = self.contacts.get(&record.id);
         let elapsed = |since: Option<Instant>| since.map(|since| since.elapsed());
-        let reported = self.launches.service.last_driver_report(&record.id);
+        let reported = self.launches.service.last_server_report(&record.id);
         Observed {
             now_ms: self.launches.service.now_ms(),
             is_controller: server.is_controller,

@@ -32,8 +32,8 @@ class ProtocolTest {
       Path.of(System.getProperty("libra.examples", "../../proto/plugin"));
   private static final Map<String, Class<?>> MESSAGES =
       Map.ofEntries(
-          entry("application-report", ApplicationMessages.Report.class),
-          entry("application-response", ApplicationMessages.Response.class),
+          entry("server-report", ServerMessages.Report.class),
+          entry("server-response", ServerMessages.Response.class),
           entry("batch-log-length", BatchMessages.LogUploadResponse.class),
           entry("batch-report", BatchMessages.Report.class),
           entry("batch-response", BatchMessages.Response.class),

@@ -3,9 +3,9 @@ package org.libra.spark.protocol;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 
-/** The messages between a coordinator and the driver of an application that Libra has launched. */
-public final class ApplicationMessages {
-  private ApplicationMessages() {}
+/** The messages between a coordinator and the driver of a server that Libra has launched. */
+public final class ServerMessages {
+  private ServerMessages() {}
 
   /**
    * A status report from a driver to a coordinator. The factory methods show which fields each

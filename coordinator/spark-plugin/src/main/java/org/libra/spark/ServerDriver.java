@@ -14,8 +14,8 @@ import org.libra.spark.compat.JdkInternals;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.grants.ConnectToken;
 import org.libra.spark.launch.CoordinatorClient;
-import org.libra.spark.protocol.ApplicationMessages.Report;
-import org.libra.spark.protocol.ApplicationMessages.Response;
+import org.libra.spark.protocol.ServerMessages.Report;
+import org.libra.spark.protocol.ServerMessages.Response;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -24,21 +24,21 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.util.Either;
 
 /**
- * The driver of a Spark application that Libra has launched, for one session or for a server group.
+ * The driver of a Spark server that Libra has launched, for one session or for a server group.
  * It runs a Spark Connect server.
  *
  * <p>Before it creates a SparkContext, the driver asks a coordinator whether it may run. If Libra
- * launched several drivers for one application, only the first gets permission. The driver then
+ * launched several drivers for one server, only the first gets permission. The driver then
  * reports its address, and asks again every few seconds. It exits as soon as a coordinator refuses.
  * If no coordinator answers for a long time, the driver exits as soon as it is idle.
  *
- * <p>The arguments are: the application's id; the REST addresses of the coordinators, separated by
+ * <p>The arguments are: the server's id; the REST addresses of the coordinators, separated by
  * commas; and the number of seconds for which the driver waits for an answer. The secret in {@code
  * SPARK_LIBRA_SECRET} proves that Libra has launched the driver. The secret expires before the
  * first statement runs, because statements can read the environment.
  */
-public final class Application {
-  private static final Logger LOG = LoggerFactory.getLogger(Application.class);
+public final class ServerDriver {
+  private static final Logger LOG = LoggerFactory.getLogger(ServerDriver.class);
   private static final List<ExecuteStatus> ENDED =
       List.of(
           ExecuteStatus.Finished$.MODULE$,
@@ -56,7 +56,7 @@ public final class Application {
 
   private final String id;
 
-  /** A random id of this process. Libra may launch several processes for one application. */
+  /** A random id of this process. Libra may launch several processes for one server. */
   private final String driver = UUID.randomUUID().toString();
 
   private final long patienceMs;
@@ -64,7 +64,7 @@ public final class Application {
   private volatile long lastAnswerMs = now();
   private volatile boolean hasStarted;
 
-  private Application(String id, List<String> coordinators, long patienceMs) throws Exception {
+  private ServerDriver(String id, List<String> coordinators, long patienceMs) throws Exception {
     this.id = id;
     this.coordinators = new CoordinatorClient(coordinators, "");
     this.patienceMs = patienceMs;
@@ -72,26 +72,26 @@ public final class Application {
 
   public static void main(String[] args) throws Exception {
     long patienceMs = Long.parseLong(args[2]) * 1000;
-    Application application = new Application(args[0], List.of(args[1].split(",")), patienceMs);
-    if (!application.isWanted(
-        Report.starting(application.driver, System.getenv(CoordinatorClient.SECRET_ENV_VAR)))) {
+    ServerDriver server = new ServerDriver(args[0], List.of(args[1].split(",")), patienceMs);
+    if (!server.isWanted(
+        Report.starting(server.driver, System.getenv(CoordinatorClient.SECRET_ENV_VAR)))) {
       LOG.info("Libra does not want this driver: another one runs, or the session has ended");
       System.exit(0);
     }
-    Thread signs = new Thread(application::showLife, "libra");
+    Thread signs = new Thread(server::showLife, "libra");
     signs.setDaemon(true);
     signs.start();
-    SparkSession session = application.serve();
-    application.hasStarted = true;
+    SparkSession session = server.serve();
+    server.hasStarted = true;
     SparkContext context = session.sparkContext();
-    while (application.isWanted(application.running(context))) {
+    while (server.isWanted(server.running(context))) {
       // This loop needs no sleep, because the coordinator delays its answer to each report.
       if (context.isStopped()) {
         LOG.error("the SparkContext has stopped: this driver is of no use any more");
         Runtime.getRuntime().halt(1);
       }
     }
-    application.stop(session);
+    server.stop(session);
   }
 
   /**
@@ -196,7 +196,7 @@ public final class Application {
             });
     limit.setDaemon(true);
     limit.start();
-    LOG.info("the session has ended, or Libra is gone: this application ends");
+    LOG.info("the session has ended, or Libra is gone: this server ends");
     session.stop();
     ask(Report.ended(driver));
     System.exit(0);
@@ -243,7 +243,7 @@ public final class Application {
 
   /** Sends a report once. Returns the first answer of a coordinator, or null if none answers. */
   private Response ask(Report report) {
-    return coordinators.post("/spark/applications/" + id, report, Response.class);
+    return coordinators.post("/spark/servers/" + id, report, Response.class);
   }
 
   private static long now() {
