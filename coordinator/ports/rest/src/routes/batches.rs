@@ -14,8 +14,6 @@ use libra_service::{
     BatchFilter, BatchSubmission, LogStream, ServiceError, StatementFilter, body_hash,
 };
 use tokio::time::{Instant, timeout};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{AnyHead, Head, mark_if_stale, unbuffered};
 use crate::Api;
@@ -31,15 +29,6 @@ const MAX_WAIT_SECONDS: u32 = 60;
 const NEXT_PART_TIMEOUT: Duration = Duration::from_secs(60);
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 const TEXT_TYPE: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list, submit))
-        .routes(routes!(get))
-        .routes(routes!(log))
-        .routes(routes!(cancel))
-        .routes(routes!(put_file))
-}
 
 /// Runs a program once, as `spark-submit` does.
 ///

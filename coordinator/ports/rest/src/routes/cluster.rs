@@ -6,16 +6,10 @@ use axum::response::{IntoResponse, Response};
 use libra_api::{Cluster, Node, Timestamp};
 use libra_proto::admin::{self, ClusterStatusResponse, NodeRole, NodeState};
 use libra_service::clock::now_ms;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{Head, mark_stale};
 use crate::Api;
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get))
-}
 
 /// Shows the cluster as this node sees it, at once.
 #[utoipa::path(get, path = "/api/v1/cluster", operation_id = "getCluster", tag = "cluster",

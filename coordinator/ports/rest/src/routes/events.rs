@@ -17,8 +17,6 @@ use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
 use libra_service::{Caller, FieldError, StatementSnapshot, Waiter};
 use tokio::time::{Instant, timeout_at};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{AnyHead, mark_if_stale, present, unbuffered};
 use crate::extract::StatementPath;
@@ -40,10 +38,6 @@ pub(crate) struct EventBody {
     event: String,
     /// The statement without rows: a `Statement` as JSON.
     data: String,
-}
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get))
 }
 
 /// Streams the events of a statement: `state`, `progress`, `session-reset`, `end`.

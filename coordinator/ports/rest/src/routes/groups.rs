@@ -3,21 +3,12 @@
 use axum::extract::State;
 use axum::response::Response;
 use libra_proto::admin::{ChangeGroupResponse, Group, ListGroupsResponse};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::message::respond;
 use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{NoBody, TextPath};
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(get))
-        .routes(routes!(add, remove))
-}
 
 /// Lists the groups, with their members.
 #[utoipa::path(get, path = "/api/v1/groups", operation_id = "listGroups", tag = "users",

@@ -5,16 +5,10 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use libra_api::{Me, Timestamp};
 use libra_service::Role;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::Head;
 use crate::Api;
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get))
-}
 
 /// Shows who sends the request, and what they may do.
 #[utoipa::path(get, path = "/api/v1/me", operation_id = "getMe", tag = "cluster",

@@ -31,6 +31,7 @@ use libra_proto::trace::TraceContext;
 use libra_service::{Caller, ServiceError};
 use tokio::time::Instant;
 use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
 
 use super::Api;
 use super::extract::Query;
@@ -53,21 +54,43 @@ const LIBRA_APPLIED_INDEX: HeaderName = HeaderName::from_static("libra-applied-i
 /// The routes of the API, each with its documentation.
 pub(crate) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
-        .merge(sessions::routes())
-        .merge(statements::routes())
-        .merge(result::routes())
-        .merge(events::routes())
-        .merge(profile::routes())
-        .merge(batches::routes())
-        .merge(pools::routes())
-        .merge(server_groups::routes())
-        .merge(users::routes())
-        .merge(groups::routes())
-        .merge(rights::routes())
-        .merge(settings::routes())
-        .merge(cluster::routes())
-        .merge(me::routes())
-        .merge(usage::routes())
+        .routes(routes!(sessions::list, sessions::create))
+        .routes(routes!(sessions::get, sessions::close))
+        .routes(routes!(statements::list_of_session, statements::submit))
+        .routes(routes!(statements::list_all))
+        .routes(routes!(statements::get))
+        .routes(routes!(statements::cancel))
+        .routes(routes!(result::get))
+        .routes(routes!(events::get))
+        .routes(routes!(profile::get))
+        .routes(routes!(batches::list, batches::submit))
+        .routes(routes!(batches::get))
+        .routes(routes!(batches::log))
+        .routes(routes!(batches::cancel))
+        .routes(routes!(batches::put_file))
+        .routes(routes!(pools::list))
+        .routes(routes!(pools::put, pools::patch, pools::delete))
+        .routes(routes!(server_groups::list))
+        .routes(routes!(
+            server_groups::get,
+            server_groups::put,
+            server_groups::delete
+        ))
+        .routes(routes!(server_groups::replace))
+        .routes(routes!(users::list))
+        .routes(routes!(users::get))
+        .routes(routes!(users::disable))
+        .routes(routes!(users::enable))
+        .routes(routes!(users::hand_over))
+        .routes(routes!(groups::list))
+        .routes(routes!(groups::get))
+        .routes(routes!(groups::add, groups::remove))
+        .routes(routes!(rights::list, rights::grant, rights::revoke))
+        .routes(routes!(rights::reasons))
+        .routes(routes!(settings::list, settings::change))
+        .routes(routes!(cluster::get))
+        .routes(routes!(me::get))
+        .routes(routes!(usage::get))
 }
 
 /// The head of a request with a JSON response, and its authenticated caller. Refuses clients that do not accept JSON.

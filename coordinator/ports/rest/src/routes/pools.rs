@@ -6,19 +6,11 @@ use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{ChangePoolRequest, Pool, PoolList, PutPoolRequest, Timestamp};
 use libra_service::PoolSnapshot;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, PoolPath};
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(put, patch, delete))
-}
 
 /// Lists the pools, by name.
 #[utoipa::path(get, path = "/api/v1/pools", operation_id = "listPools", tag = "pools",

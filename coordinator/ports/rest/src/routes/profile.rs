@@ -4,17 +4,11 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use libra_api::Profile;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::StatementPath;
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get))
-}
 
 /// Explains why a statement takes its time.
 ///

@@ -14,8 +14,6 @@ use libra_proto::types::JobId;
 use libra_service::{Caller, OpenResult, ServiceError, unreadable};
 use libra_storage::{DownloadFormat, LineFormat, ResultReader};
 use tokio::time::timeout;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::present::{self, columns, render_options};
 use super::{AnyHead, Head, mark_if_stale, unbuffered};
@@ -33,10 +31,6 @@ const JSON_LINES_TYPE: HeaderValue = HeaderValue::from_static(JSON_LINES);
 
 /// Maximum of `offset` and `limit`, which have the type int64 in the OpenAPI document.
 const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get))
-}
 
 /// Returns the result of a statement, in the format that `Accept` asks for.
 ///

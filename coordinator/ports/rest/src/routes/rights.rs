@@ -8,8 +8,6 @@ use libra_api::{Grant, GrantList, Granted, RightRequest, RightsOfUser};
 use libra_proto::registry::GrantChange;
 use libra_proto::types::Naming;
 use libra_service::{ALL, GrantFilter, GrantOutcome, RightsQuestion, parse_grants};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{Head, mark_if_stale};
 use crate::Api;
@@ -17,12 +15,6 @@ use crate::extract::{JsonBody, OptionalJsonBody};
 use crate::problem::Problem;
 
 const MAX_WARNING_CHARS: usize = 1_000;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list, grant, revoke))
-        .routes(routes!(reasons))
-}
 
 /// Lists the granted rights. Users see their own, and those on objects for which they have the right `OWN`.
 #[utoipa::path(get, path = "/api/v1/rights", operation_id = "listRights", tag = "rights",

@@ -6,21 +6,12 @@ use http::{StatusCode, header};
 use libra_api::PutServerGroupRequest;
 use libra_proto::admin::{ListServerGroupsResponse, ReplaceServersResponse, ServerGroup};
 use libra_service::OtherSettings;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::message::respond;
 use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, ServerGroupPath};
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(get, put, delete))
-        .routes(routes!(replace))
-}
 
 /// Lists the server groups, with their servers.
 #[utoipa::path(get, path = "/api/v1/server-groups", operation_id = "listServerGroups", tag = "server groups",

@@ -16,8 +16,6 @@ use libra_proto::types::{InvalidId, JobId, SessionId, UserName};
 use libra_service::{
     Caller, FieldError, NewSession, SessionFilter, SessionSnapshot, body_hash, losses,
 };
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{Head, mark_if_stale};
 use crate::Api;
@@ -25,12 +23,6 @@ use crate::extract::{NoBody, OptionalJsonBody, SessionPath, headers};
 use crate::problem::Problem;
 
 const PATH: &str = "/api/v1/sessions";
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list, create))
-        .routes(routes!(get, close))
-}
 
 /// Creates a session.
 #[utoipa::path(post, path = "/api/v1/sessions", operation_id = "createSession", tag = "sessions",

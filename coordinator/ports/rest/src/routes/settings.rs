@@ -5,17 +5,11 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use libra_api::{ChangeSettingsRequest, Setting, SettingList};
 use libra_proto::admin;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::JsonBody;
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(list, change))
-}
 
 /// Lists the settings of the cluster.
 #[utoipa::path(get, path = "/api/v1/settings", operation_id = "listSettings", tag = "cluster",

@@ -15,8 +15,6 @@ use libra_service::{
 };
 use libra_storage::history::CONDITIONS;
 use tokio::time::Instant;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::present::{self, RowOptions};
 use super::{AnyHead, Head, mark_if_stale};
@@ -34,14 +32,6 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(10);
 const LIBRA_SESSION_RESET: HeaderName = HeaderName::from_static("libra-session-reset");
 const LIBRA_SESSION_MOVED: HeaderName = HeaderName::from_static("libra-session-moved");
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list_of_session, submit))
-        .routes(routes!(list_all))
-        .routes(routes!(get))
-        .routes(routes!(cancel))
-}
 
 /// Runs a statement.
 ///

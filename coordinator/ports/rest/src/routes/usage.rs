@@ -10,8 +10,6 @@ use http::header;
 use libra_api::{UsageList, UsageSum};
 use libra_service::{Grouping, ServiceError, StatementFilter};
 use libra_storage::history::{NamedUsage, UsageBy};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::result::CSV_TYPE;
 use super::{AnyHead, Head, mark_if_stale};
@@ -46,10 +44,6 @@ const CSV_HEADER: [&str; 14] = [
     "reusedResults",
     "savedCoreSeconds",
 ];
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get))
-}
 
 /// Sums up what statements have consumed in Spark.
 ///

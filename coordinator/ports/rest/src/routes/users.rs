@@ -4,23 +4,12 @@ use axum::extract::State;
 use axum::response::Response;
 use libra_api::HandOverRequest;
 use libra_proto::admin::{ChangeUserResponse, HandOverResponse, ListUsersResponse, User};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::message::respond;
 use super::{Head, mark_if_stale};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, UserPath};
 use crate::problem::Problem;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(list))
-        .routes(routes!(get))
-        .routes(routes!(disable))
-        .routes(routes!(enable))
-        .routes(routes!(hand_over))
-}
 
 /// Lists the users.
 #[utoipa::path(get, path = "/api/v1/users", operation_id = "listUsers", tag = "users",
