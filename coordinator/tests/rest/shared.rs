@@ -373,8 +373,10 @@ async fn the_cluster_is_shown_locally() {
     );
     assert_eq!(shown["sessions"], 1);
     assert!(shown["lastSeen"].as_str().unwrap().ends_with('Z'));
-    let stale = node.client.get("/api/v1/sessions/default?stale=true").await;
-    assert_eq!(stale.header("libra-stale"), "true");
+    for path in ["sessions/default", "pools", "statements", "me"] {
+        let stale = node.client.get(&format!("/api/v1/{path}?stale=true")).await;
+        assert_eq!(stale.header("libra-stale"), "true", "{path}");
+    }
     let fresh = node.client.get("/api/v1/sessions/default").await;
     assert_eq!(fresh.header("libra-stale"), "");
     node.stop().await;

@@ -9,7 +9,7 @@ use http::StatusCode;
 use libra_front::Front;
 use tower_http::compression::CompressionLayer;
 
-use super::layers::{authenticate, compress, cors, limits, observe, pages, problems, trace};
+use super::layers::{authenticate, compress, cors, limits, observe, pages, problems, stale, trace};
 use super::metrics::Metrics;
 use super::problem::Problem;
 use super::routes::{self, events, profile, result, statements};
@@ -73,6 +73,7 @@ fn api_routes(api: &Api) -> Router<Api> {
 
 async fn around_api(State(api): State<Api>, request: Request, next: Next) -> Response {
     let next = |request| next.run(request);
+    let next = |request| stale::stale_reads(&api, request, next);
     let next = |request| limits::concurrency(&api, request, next);
     authenticate::authenticate(&api, request, next).await
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::{Extension, Json};
 use http::StatusCode;
 use libra_service::ComponentHealth;
@@ -15,7 +15,7 @@ use crate::Api;
 use crate::layers::authenticate::RequestCredentials;
 use crate::layers::observe::Arrival;
 use crate::layers::problems::KeepBody;
-use crate::routes::mark_stale;
+use crate::layers::stale::mark_stale;
 
 /// The health of this node.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
@@ -68,9 +68,7 @@ fn answer(api: &Api, view: HealthView) -> Response {
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    let mut response = (status, Json(view)).into_response();
-    response.extensions_mut().insert(KeepBody);
-    mark_stale(api, response)
+    mark_stale(api, (status, Extension(KeepBody), Json(view)))
 }
 
 /// Shows the health of this node and its components.

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::{Path, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use libra_service::ErrorCode;
 use prometheus::proto::{Metric, MetricFamily, MetricType};
 use serde::Serialize;
 
 use super::{JsonRequest, RequestCredentials, may_measure};
 use crate::Api;
+use crate::layers::stale::mark_stale;
 use crate::problem::Problem;
-use crate::routes::mark_stale;
 
 /// The names of all metrics.
 #[derive(Debug, Serialize, utoipa::ToSchema)]
@@ -62,7 +62,7 @@ pub(crate) struct TagView {
     values: BTreeSet<String>,
 }
 
-fn families(api: &Api) -> Vec<MetricFamily> {
+pub(super) fn families(api: &Api) -> Vec<MetricFamily> {
     api.metrics().refresh(api.services().cluster.node_load());
     api.metrics().registry().gather()
 }
@@ -78,7 +78,7 @@ pub(crate) async fn metric_names(
 ) -> Result<Response, Problem> {
     may_measure(&api, &credentials).await?;
     let names = families(&api).iter().map(dotted).collect();
-    let response = Json(MetricNames { names }).into_response();
+    let response = Json(MetricNames { names });
     Ok(mark_stale(&api, response))
 }
 
@@ -102,7 +102,7 @@ pub(crate) async fn metric(
         let detail = format!("there is no metric `{name}`; /actuator/metrics lists them");
         Problem::new(ErrorCode::MetricNotFound, detail)
     })?;
-    Ok(mark_stale(&api, Json(view(found)).into_response()))
+    Ok(mark_stale(&api, Json(view(found))))
 }
 
 /// The name of a metric in Spring's format: with dots, and without Prometheus suffixes.

@@ -9,9 +9,9 @@ pub(crate) mod measurements;
 use axum::Json;
 use axum::extract::{FromRequestParts, State};
 use axum::http::Uri;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, header};
+use http::{HeaderMap, header};
 use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_service::ServiceError;
 use prometheus::TextEncoder;
@@ -23,8 +23,8 @@ use super::Api;
 use super::extract::Query;
 use super::extract::accept::{JSON, negotiate};
 use super::layers::authenticate::RequestCredentials;
+use super::layers::stale::mark_stale;
 use super::problem::Problem;
-use super::routes::mark_stale;
 
 /// The media type of Spring Boot's actuator.
 const ACTUATOR_JSON: &str = "application/vnd.spring-boot.actuator.v3+json";
@@ -42,22 +42,15 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(prometheus_text))
 }
 
-/// Checks `Accept` and the query parameters. All actuator routes that return JSON use this check.
-pub(crate) fn check(headers: &HeaderMap, uri: &Uri, known: &[&str]) -> Result<(), Problem> {
-    negotiate(headers, &[JSON, ACTUATOR_JSON])?;
-    let mut query = Query::of(uri, &[known, &["stale"]].concat());
-    query.flag("stale");
-    query.finish()
-}
-
-/// A request that has passed [`check`].
+/// A request that accepts JSON, and has no query parameter but `stale`.
 pub(crate) struct JsonRequest;
 
 impl<S: Send + Sync> FromRequestParts<S> for JsonRequest {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        check(&parts.headers, &parts.uri, &[]).map(|()| Self)
+        negotiate(&parts.headers, &[JSON, ACTUATOR_JSON])?;
+        Query::of_read(&parts.uri, &[]).finish().map(|()| Self)
     }
 }
 
@@ -77,7 +70,7 @@ pub(crate) async fn index(State(api): State<Api>, _: JsonRequest) -> Response {
         "metrics-name": metric,
         "prometheus": link("/prometheus"),
     }}));
-    mark_stale(&api, response.into_response())
+    mark_stale(&api, response)
 }
 
 /// Checks that the sender may read metrics: only admins and viewers may, unless the configuration opens metrics to
@@ -103,17 +96,14 @@ pub(crate) async fn prometheus_text(
 ) -> Result<Response, Problem> {
     negotiate(&headers, &[PROMETHEUS_TEXT])?;
     may_measure(&api, &credentials).await?;
-    let mut query = Query::of(&uri, &["stale"]);
-    query.flag("stale");
-    query.finish()?;
-    api.metrics().refresh(api.services().cluster.node_load());
-    let text = TextEncoder::new().encode_to_string(&api.metrics().registry().gather());
+    Query::of_read(&uri, &[]).finish()?;
+    let text = TextEncoder::new().encode_to_string(&measurements::families(&api));
     let mut text = text.map_err(ServiceError::internal)?;
     let services = api.services();
     if services.core.leader().is_none() && services.auth.requires_authentication() {
         text.push_str(&format!("# Tokens are {LOCAL_TOKEN_CHECK}.\n"));
     }
-    let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-    let response = ([(header::CONTENT_TYPE, kind)], text).into_response();
+    let kind = "text/plain; version=0.0.4; charset=utf-8";
+    let response = ([(header::CONTENT_TYPE, kind)], text);
     Ok(mark_stale(&api, response))
 }

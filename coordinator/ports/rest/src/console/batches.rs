@@ -108,7 +108,7 @@ fn times(batch: &Batch) -> (u64, u64) {
 }
 
 pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Response, Problem> {
-    visit.head.read_query(&[]).finish()?;
+    visit.head.query(&[]).finish()?;
     let (services, caller) = (visit.api.services(), &visit.caller);
     let batch = services
         .batches

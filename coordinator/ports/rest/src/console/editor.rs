@@ -196,7 +196,7 @@ pub(super) async fn names(
     State(api): State<Api>,
     head: Head,
 ) -> Result<Json<Vec<String>>, Problem> {
-    let mut query = head.read_query(&["session", "table", "in"]);
+    let mut query = head.query(&["session", "table", "in"]);
     let session = query.parsed::<SessionId>("session", "a session id");
     let table = query.parsed::<String>("table", "a table's name");
     let path = query.parsed::<String>("in", "a JSON list of names");

@@ -19,7 +19,7 @@ use crate::routes::cluster::cluster;
 const MAX_STATEMENTS: usize = 10;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
-    let mut query = visit.head.read_query(&["period"]);
+    let mut query = visit.head.query(&["period"]);
     let period = query.choice("period", &load::PERIODS).unwrap_or(load::HOUR);
     query.finish()?;
     let services = visit.api.services();

@@ -12,7 +12,7 @@ use crate::extract::StatementPath;
 use crate::problem::Problem;
 
 pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, Problem> {
-    visit.head.read_query(&[]).finish()?;
+    visit.head.query(&[]).finish()?;
     let profile = visit
         .api
         .services()

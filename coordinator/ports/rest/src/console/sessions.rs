@@ -89,7 +89,7 @@ fn label(state: SessionState) -> &'static str {
 }
 
 pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<Response, Problem> {
-    visit.head.read_query(&[]).finish()?;
+    visit.head.query(&[]).finish()?;
     let services = visit.api.services();
     let snapshot = services
         .sessions

@@ -11,7 +11,7 @@ use super::page::{Visit, redirect_to};
 use crate::problem::Problem;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
-    visit.head.read_query(&[]).finish()?;
+    visit.head.query(&[]).finish()?;
     let settings = visit.api.services().cluster.settings(&visit.caller).await?;
     let may_change = visit.is_admin();
     let content = html! {

@@ -9,7 +9,7 @@ use super::{locks, parts};
 use crate::problem::Problem;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
-    visit.head.read_query(&[]).finish()?;
+    visit.head.query(&[]).finish()?;
     let services = visit.api.services();
     let locks = services.servers.locks(&visit.caller).await?;
     let promises = services.servers.promises(&visit.caller).await?;

@@ -51,7 +51,7 @@ const AS_STORED: RenderOptions = RenderOptions {
 };
 
 pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, Problem> {
-    let mut query = visit.head.read_query(&["rows"]);
+    let mut query = visit.head.query(&["rows"]);
     let rows = query.number("rows", &(1..=MAX_ROWS), DEFAULT_ROWS);
     query.finish()?;
     let (services, caller) = (visit.api.services(), &visit.caller);
@@ -430,7 +430,7 @@ pub(super) async fn xlsx(
     path: StatementPath,
     AnyHead(head): AnyHead,
 ) -> Result<Response, Problem> {
-    head.read_query(&[]).finish()?;
+    head.query(&[]).finish()?;
     let caller = head.caller(&api);
     let opened = api
         .services()
@@ -478,7 +478,7 @@ pub(super) async fn json(
     path: StatementPath,
     AnyHead(head): AnyHead,
 ) -> Result<Response, Problem> {
-    head.read_query(&[]).finish()?;
+    head.query(&[]).finish()?;
     let caller = head.caller(&api);
     let opened = api
         .services()

@@ -36,6 +36,13 @@ impl Query {
         }
     }
 
+    /// As [`Self::of`], for a GET. Also allows and checks `stale`, which `layers::stale` has applied.
+    pub(crate) fn of_read(uri: &Uri, known: &[&str]) -> Self {
+        let mut query = Self::of(uri, &[known, &["stale"]].concat());
+        query.flag("stale");
+        query
+    }
+
     /// As [`Self::of`], for parameters that are already decoded.
     pub(crate) fn of_pairs<'a>(
         pairs: impl Iterator<Item = (Cow<'a, str>, Cow<'a, str>)>,

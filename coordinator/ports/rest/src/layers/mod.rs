@@ -1,8 +1,8 @@
 //! Middleware for all requests and responses.
 //!
 //! From the outside in: compression, `observe` (request id, metrics, log line), `cors`, `problems` (error bodies,
-//! OPTIONS), `limits` (headers, deadline, panics), `trace`, and for the API `authenticate` and the limit of concurrent
-//! requests.
+//! OPTIONS), `limits` (headers, deadline, panics), `trace`, and for the API `authenticate`, the limit of concurrent
+//! requests, and `stale`.
 //!
 //! **Invariant:** a response that an inner layer creates passes through all outer layers.
 
@@ -13,4 +13,5 @@ pub(crate) mod limits;
 pub(crate) mod observe;
 pub(crate) mod pages;
 pub(crate) mod problems;
+pub(crate) mod stale;
 pub(crate) mod trace;

@@ -270,6 +270,25 @@ mod tests {
     }
 
     #[test]
+    fn every_id_in_a_path_is_described_once() {
+        let document = document();
+        for (path, item) in document["paths"].as_object().unwrap() {
+            let ids = path
+                .split('/')
+                .filter_map(|it| it.strip_prefix('{')?.strip_suffix('}'));
+            let ids: Vec<_> = ids.collect();
+            for operation in item.as_object().unwrap().values() {
+                let parameters = operation["parameters"].as_array().into_iter().flatten();
+                let described: Vec<_> = parameters
+                    .filter(|it| it["in"] == "path")
+                    .filter_map(|it| it["name"].as_str())
+                    .collect();
+                assert_eq!(described, ids, "{path}");
+            }
+        }
+    }
+
+    #[test]
     fn every_operation_has_an_id_of_its_own() {
         let document = document();
         let paths = document["paths"].as_object().unwrap();

@@ -12,7 +12,7 @@ use axum::extract::Path;
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use http::{HeaderMap, StatusCode, Uri, header};
+use http::{StatusCode, header};
 use libra_service::ServiceError;
 use utoipa::OpenApi;
 use utoipa::openapi::path::Operation;
@@ -121,6 +121,7 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
             headers.insert("Retry-After".to_owned(), RefOr::T(wait));
         }
     }
+    parameters::add_common(path, method, operation);
     parameters::add_conditions(path, method, operation);
     parameters::constrain(path, operation);
     examples::put(path, method, operation);
@@ -162,9 +163,8 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/swagger-ui/{file}", get(file))
 }
 
-async fn document(headers: HeaderMap, uri: Uri) -> Result<Response, Problem> {
-    actuator::check(&headers, &uri, &[])?;
-    Ok(Json(full_document()).into_response())
+async fn document(_: actuator::JsonRequest) -> Json<openapi::OpenApi> {
+    Json(full_document())
 }
 
 async fn page() -> Result<Response, Problem> {

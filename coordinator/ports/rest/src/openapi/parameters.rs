@@ -1,8 +1,9 @@
-//! The formats of parameters, by their names. An id has the same format in all operations.
+//! Common parameters, and the formats of parameters. An id has the same format in all operations.
 
-use libra_storage::history::{CONDITIONS, Condition, Values};
+use libra_api::BatchState;
+use libra_storage::history::{CONDITIONS, Condition, STATES, Values};
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, Schema, SchemaFormat, Type};
+use utoipa::openapi::schema::{KnownFormat, Object, ObjectBuilder, Schema, SchemaFormat, Type};
 use utoipa::openapi::{RefOr, Required};
 
 use crate::routes::usage;
@@ -16,20 +17,52 @@ const POOL: &str = "^[!-.0-~]([ -.0-~]{0,126}[!-.0-~])?$";
 const SERVER_GROUP: &str = "^[a-z][a-z0-9-]{0,23}$";
 const KEY: &str = "^[!-~]{1,255}$";
 const EVENT_ID: &str = "^[1-4]:[01]:[0-9]{1,19}:[0-9]{1,19}$";
-const STATES: [&str; 5] = ["queued", "running", "succeeded", "failed", "cancelled"];
-const BATCH_STATES: [&str; 6] = [
-    "queued",
-    "starting",
-    "running",
-    "succeeded",
-    "failed",
-    "cancelled",
+/// The ids in the paths of the API: the collection before the id, a description, and an example.
+const PATH_IDS: [(&str, &str, &str); 9] = [
+    ("sessions", "The session's id", "default"),
+    ("statements", "The statement's id", "job-17"),
+    ("batches", "The batch's id", "batch-1"),
+    ("files", "The file's name", "job.py"),
+    ("pools", "The pool's name", "nightly"),
+    ("server-groups", "The server group's name", "bi"),
+    ("users", "The user's name", "ann"),
+    ("groups", "The group's name", "analysts"),
+    ("members", "The user's name", "ann"),
 ];
-const BIGINTS: [&str; 2] = ["number", "string"];
 
 enum Form {
     Pattern(&'static str),
     OneOf(Vec<&'static str>),
+}
+
+/// Adds the ids in the path, and `stale` to each GET of the API.
+pub(super) fn add_common(path: &str, method: &str, operation: &mut Operation) {
+    if !path.starts_with("/api/") {
+        return;
+    }
+    let parameters = operation.parameters.get_or_insert_default();
+    let ids = PATH_IDS
+        .into_iter()
+        .filter_map(|(collection, description, example)| {
+            let (_, rest) = path.split_once(&format!("/{collection}/{{"))?;
+            let id = ParameterBuilder::new()
+                .name(rest.split_once('}')?.0)
+                .parameter_in(ParameterIn::Path)
+                .required(Required::True)
+                .description(Some(description))
+                .example(Some(example.into()))
+                .schema(Some(Schema::Object(Object::with_type(Type::String))));
+            Some(RefOr::T(id.build()))
+        });
+    parameters.splice(..0, ids);
+    if method == "GET" {
+        let description = "Answer from this node's own data, which may be out of date";
+        parameters.push(RefOr::T(in_query(
+            "stale",
+            description,
+            Object::with_type(Type::Boolean),
+        )));
+    }
 }
 
 /// Adds the filter parameters to the operations that list statements.
@@ -55,12 +88,16 @@ fn parameter(condition: &Condition) -> Parameter {
             .schema_type(Type::Integer)
             .minimum(Some(0)),
     };
+    in_query(condition.name, condition.description, schema.build())
+}
+
+fn in_query(name: &str, description: &str, schema: Object) -> Parameter {
     ParameterBuilder::new()
-        .name(condition.name)
+        .name(name)
         .parameter_in(ParameterIn::Query)
         .required(Required::False)
-        .description(Some(condition.description))
-        .schema(Some(Schema::Object(schema.build())))
+        .description(Some(description))
+        .schema(Some(Schema::Object(schema)))
         .build()
 }
 
@@ -95,7 +132,9 @@ fn form(path: &str, parameter: &str) -> Option<Form> {
         "after" if path.ends_with("/sessions") => SESSION_ID,
         "batchId" => BATCH_ID,
         "after" if path.ends_with("/batches") => BATCH_ID,
-        "state" if path.ends_with("/batches") => return Some(Form::OneOf(BATCH_STATES.into())),
+        "state" if path.ends_with("/batches") => {
+            return Some(Form::OneOf(BatchState::ALL.map(|it| it.label()).into()));
+        }
         "jobId" | "after" => JOB_ID,
         "pool" => POOL,
         "name" if path.contains("/pools/") => POOL,
@@ -103,10 +142,10 @@ fn form(path: &str, parameter: &str) -> Option<Form> {
         "name" if path.contains("/files/") => FILE_NAME,
         "Idempotency-Key" => KEY,
         "X-Libra-User" => USER,
-        "user" if path.ends_with("/statements") || path.ends_with("/batches") => USER,
+        "user" if !path.contains("/rights") => USER,
         "Last-Event-ID" => EVENT_ID,
-        "state" => return Some(Form::OneOf(STATES.into())),
-        "bigint" => return Some(Form::OneOf(BIGINTS.into())),
+        "state" => return Some(Form::OneOf(STATES.map(|(word, _)| word).into())),
+        "bigint" => return Some(Form::OneOf(vec!["number", "string"])),
         "by" => return Some(Form::OneOf(usage::BY.map(|(word, _)| word).into())),
         _ => return None,
     };

@@ -15,7 +15,7 @@ use libra_service::{
 };
 use tokio::time::{Instant, timeout};
 
-use super::{AnyHead, Head, mark_if_stale, unbuffered};
+use super::{AnyHead, Head, NoQuery, unbuffered};
 use crate::Api;
 use crate::extract::accept::{JSON_LINES, TEXT, negotiate};
 use crate::extract::{BatchPath, FilePath, JsonBody, NoBody, headers};
@@ -37,7 +37,7 @@ const TEXT_TYPE: HeaderValue = HeaderValue::from_static("text/plain; charset=utf
 #[utoipa::path(post, path = "/api/v1/batches", operation_id = "submitBatch", tag = "batches",
     params(
         ("Idempotency-Key" = Option<String>, Header, description =
-            "A unique key of your choice: requests with the same key take effect once"),
+            super::IDEMPOTENCY_KEY_HELP),
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
     ),
     request_body = SubmitBatchRequest,
@@ -91,11 +91,10 @@ pub(crate) async fn submit(
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query,
             description = "Only batches accepted before this one"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The batches", body = BatchList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["state", "pool", "user", "table", "limit", "after"]);
+    let mut query = head.query(&["state", "pool", "user", "table", "limit", "after"]);
     let states = BatchState::ALL.map(|state| (state.label(), state));
     let table = query.parsed("table", "the name of a table");
     let filter = BatchFilter {
@@ -114,27 +113,24 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     };
     let after = query.parsed("after", "a batch id, `batch-` and a number");
     let limit = query.number("limit", &(1..=MAX_PAGE_SIZE), 100);
-    let stale = query.flag("stale");
     query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let caller = head.caller(&api);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let page = api
         .services()
         .batches
         .batches(&caller, &filter, after, limit)
         .await?;
-    Ok(mark_if_stale(&api, stale, Json(page).into_response()))
+    Ok(Json(page).into_response())
 }
 
 /// Shows a batch. With `wait`, waits for the batch's end first.
 #[utoipa::path(get, path = "/api/v1/batches/{batchId}", operation_id = "getBatch", tag = "batches",
     params(
-        ("batchId" = String, Path, description = "The batch's id", example = "batch-1"),
         ("wait" = Option<f64>, Query, minimum = 0, maximum = 60,
             description =
                 "How many seconds to wait for the batch to end; 0 by default. The answer comes \
                  after 45 s at the latest, before common proxies time out"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The batch", body = Batch),
@@ -145,14 +141,13 @@ pub(crate) async fn get(
     BatchPath(id): BatchPath,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["wait"]);
+    let mut query = head.query(&["wait"]);
     let wait = query.seconds("wait", MAX_WAIT_SECONDS, Duration::ZERO);
-    let stale = query.flag("stale");
     query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let caller = head.caller(&api);
     let until = Instant::now() + head.limit_wait(wait);
     let batch = api.services().batches.batch(&caller, id, until).await?;
-    Ok(mark_if_stale(&api, stale, Json(batch).into_response()))
+    Ok(Json(batch).into_response())
 }
 
 /// Reads the output of a batch: what its driver has written to stdout and stderr.
@@ -160,12 +155,10 @@ pub(crate) async fn get(
 /// With `Accept: application/x-ndjson`, each line is an object with the field `line`.
 #[utoipa::path(get, path = "/api/v1/batches/{batchId}/log", operation_id = "getBatchLog", tag = "batches",
     params(
-        ("batchId" = String, Path, description = "The batch's id", example = "batch-1"),
         ("from" = Option<u64>, Query, minimum = 0,
             description = "The first byte to read; 0 by default"),
         ("follow" = Option<bool>, Query,
             description = "Go on until the batch has ended, as `tail -f` does"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The output", content(
@@ -181,12 +174,11 @@ pub(crate) async fn log(
     AnyHead(head): AnyHead,
 ) -> Result<Response, Problem> {
     let format = negotiate(head.headers(), &[TEXT, JSON_LINES])?;
-    let mut query = head.read_query(&["from", "follow"]);
+    let mut query = head.query(&["from", "follow"]);
     let from = query.number("from", &(0..=u64::MAX), 0);
     let follows = query.flag("follow");
-    let stale = query.flag("stale");
     query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let caller = head.caller(&api);
     let open = api.open_stream(&caller)?;
     let log = api
         .services()
@@ -207,7 +199,7 @@ pub(crate) async fn log(
         (TEXT_TYPE, Body::from_stream(log))
     };
     let response = ([(header::CONTENT_TYPE, content_type)], body).into_response();
-    Ok(mark_if_stale(&api, stale, unbuffered(response)))
+    Ok(unbuffered(response))
 }
 
 /// Converts a log to JSON lines. A line without an end is sent at the end of the stream.
@@ -246,7 +238,6 @@ fn json_lines(
 
 /// Cancels a batch.
 #[utoipa::path(post, path = "/api/v1/batches/{batchId}/cancel", operation_id = "cancelBatch", tag = "batches",
-    params(("batchId" = String, Path, description = "The batch's id", example = "batch-1")),
     responses(
         (status = 200, description =
             "The batch is being cancelled, or has already ended", body = Batch),
@@ -255,15 +246,10 @@ fn json_lines(
 pub(crate) async fn cancel(
     State(api): State<Api>,
     BatchPath(id): BatchPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     _: NoBody,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
-    let batch = api
-        .services()
-        .batches
-        .cancel_batch(&head.caller(&api), id)
-        .await?;
+    let batch = api.services().batches.cancel_batch(&caller, id).await?;
     Ok(Json(batch).into_response())
 }
 
@@ -273,7 +259,6 @@ pub(crate) async fn cancel(
 /// user has names of their own.
 #[utoipa::path(put, path = "/api/v1/files/{name}", operation_id = "putFile", tag = "batches",
     params(
-        ("name" = String, Path, description = "The file's name", example = "job.py"),
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content"),

@@ -2,25 +2,22 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use libra_api::{Cluster, Node, Timestamp};
 use libra_proto::admin::{self, ClusterStatusResponse, NodeRole, NodeState};
 use libra_service::clock::now_ms;
 
-use super::{Head, mark_stale};
+use super::NoQuery;
 use crate::Api;
+use crate::layers::stale::mark_stale;
 use crate::problem::Problem;
 
 /// Shows the cluster as this node sees it, at once.
 #[utoipa::path(get, path = "/api/v1/cluster", operation_id = "getCluster", tag = "cluster",
-    params(("stale" = Option<bool>, Query, description = "Ignored: the answer always comes from this node")),
     responses((status = 200, description = "The cluster", body = Cluster)))]
-pub(crate) async fn get(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&[]);
-    query.flag("stale");
-    query.finish()?;
+pub(crate) async fn get(State(api): State<Api>, _: NoQuery) -> Result<Response, Problem> {
     let view = Json(cluster(api.services().cluster.cluster()));
-    Ok(mark_stale(&api, view.into_response()))
+    Ok(mark_stale(&api, view))
 }
 
 pub(crate) fn cluster(status: ClusterStatusResponse) -> Cluster {

@@ -18,7 +18,7 @@ use libra_proto::types::JobId;
 use libra_service::{Caller, FieldError, StatementSnapshot, Waiter};
 use tokio::time::{Instant, timeout_at};
 
-use super::{AnyHead, mark_if_stale, present, unbuffered};
+use super::{AnyHead, present, unbuffered};
 use crate::extract::StatementPath;
 use crate::extract::accept::{EVENTS, negotiate};
 use crate::extract::headers::LAST_EVENT_ID;
@@ -44,10 +44,6 @@ pub(crate) struct EventBody {
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/statements/{jobId}/events",
     operation_id = "followStatement", tag = "statements",
     params(
-        ("sessionId" = String, Path, description = "The session's id", example = "default"),
-        ("jobId" = String, Path, description = "The statement's id", example = "job-17"),
-        ("stale" = Option<bool>, Query, description =
-            "Start from this node's own data, which may be out of date"),
         ("Last-Event-ID" = Option<String>, Header, description = "Continue after this event"),
     ),
     responses(
@@ -63,11 +59,9 @@ pub(crate) async fn get(
     AnyHead(head): AnyHead,
 ) -> Result<Response, Problem> {
     negotiate(head.headers(), &[EVENTS])?;
-    let mut query = head.read_query(&[]);
-    let stale = query.flag("stale");
-    query.finish()?;
+    head.query(&[]).finish()?;
     let seen = last_event_id(head.headers())?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let caller = head.caller(&api);
     let (services, session) = (api.services(), path.session.as_ref());
     let snapshot = services
         .statements
@@ -93,11 +87,7 @@ pub(crate) async fn get(
         .interval(api.options().keep_alive_interval)
         .text("alive");
     let events = Sse::new(follow(events)).keep_alive(alive);
-    Ok(mark_if_stale(
-        &api,
-        stale,
-        unbuffered(events.into_response()),
-    ))
+    Ok(unbuffered(events.into_response()))
 }
 
 fn last_event_id(headers: &HeaderMap) -> Result<Option<Position>, Problem> {

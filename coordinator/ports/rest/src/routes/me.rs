@@ -1,13 +1,11 @@
 //! `/me`.
 
 use axum::Json;
-use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use libra_api::{Me, Timestamp};
 use libra_service::Role;
 
-use super::Head;
-use crate::Api;
+use super::NoQuery;
 use crate::problem::Problem;
 
 /// Shows who sends the request, and what they may do.
@@ -16,9 +14,7 @@ use crate::problem::Problem;
         (status = 200, description = "The caller", body = Me),
         (status = 401, description = "No valid credential"),
     ))]
-pub(crate) async fn get(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
-    let caller = head.caller(&api);
+pub(crate) async fn get(NoQuery(caller): NoQuery) -> Result<Response, Problem> {
     let identity = caller.identity();
     let role = identity.map_or(Role::Admin, |identity| identity.role);
     let me = Me {

@@ -26,7 +26,7 @@ use std::time::Duration;
 use axum::extract::FromRequestParts;
 use axum::response::Response;
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use libra_proto::trace::TraceContext;
 use libra_service::{Caller, ServiceError};
 use tokio::time::Instant;
@@ -40,16 +40,13 @@ use super::layers::observe::Arrival;
 use super::layers::trace::RequestTrace;
 use super::problem::Problem;
 
-/// Describes the parameter `stale` in the OpenAPI document.
-const STALE: &str = "Answer from this node's own data, which may be out of date";
-
+/// Describes the header `Idempotency-Key` in the OpenAPI document.
+const IDEMPOTENCY_KEY_HELP: &str =
+    "A unique key of your choice: requests with the same key take effect once";
 /// Maximum duration of a long poll, from the arrival of the request. Common proxies time out after 50 or 60 s, and then
 /// the client gets an error without a job id. Access to the registry can take some seconds more.
 const MAX_LONG_POLL_WAIT: Duration = Duration::from_secs(43);
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
-
-const LIBRA_STALE: HeaderName = HeaderName::from_static("libra-stale");
-const LIBRA_APPLIED_INDEX: HeaderName = HeaderName::from_static("libra-applied-index");
 
 /// The routes of the API, each with its documentation.
 pub(crate) fn routes() -> OpenApiRouter<Api> {
@@ -96,7 +93,9 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
 /// The head of a request with a JSON response, and its authenticated caller. Refuses clients that do not accept JSON.
 #[derive(Debug)]
 pub(crate) struct Head {
-    parts: Parts,
+    is_read: bool,
+    uri: Uri,
+    headers: HeaderMap,
     arrival: Instant,
     trace: Option<TraceContext>,
     caller: Caller,
@@ -123,17 +122,15 @@ impl<S: Send + Sync> FromRequestParts<S> for AnyHead {
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
         let arrival = parts.extensions.get::<Arrival>();
         let arrival = arrival.map_or_else(Instant::now, |Arrival(at)| *at);
-        let mut copy = http::Request::new(()).into_parts().0;
-        copy.method = parts.method.clone();
-        copy.uri = parts.uri.clone();
-        copy.headers = parts.headers.clone();
         let trace = parts.extensions.get::<RequestTrace>();
         let caller = parts.extensions.get::<Caller>();
         let caller = caller.ok_or_else(|| {
             ServiceError::internal("a path of the API that nobody authenticates for")
         })?;
         Ok(Self(Head {
-            parts: copy,
+            is_read: parts.method.is_safe(),
+            uri: parts.uri.clone(),
+            headers: parts.headers.clone(),
             arrival,
             trace: trace.map(|RequestTrace(context)| context.clone()),
             caller: caller.clone(),
@@ -141,25 +138,35 @@ impl<S: Send + Sync> FromRequestParts<S> for AnyHead {
     }
 }
 
+/// The caller of a request with a JSON response. Refuses all query parameters, except `stale` in a GET.
+pub(crate) struct NoQuery(Caller);
+
+impl FromRequestParts<Api> for NoQuery {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Self, Problem> {
+        let head = Head::from_request_parts(parts, api).await?;
+        head.query(&[]).finish()?;
+        Ok(Self(head.caller(api)))
+    }
+}
+
 impl Head {
-    pub(crate) fn headers(&self) -> &http::HeaderMap {
-        &self.parts.headers
+    pub(crate) fn headers(&self) -> &HeaderMap {
+        &self.headers
     }
 
-    pub(crate) fn uri(&self) -> &http::Uri {
-        &self.parts.uri
+    pub(crate) fn uri(&self) -> &Uri {
+        &self.uri
     }
 
-    /// The query parameters of a request that changes something.
+    /// The query parameters. Only those in `known` are allowed, and `stale` in a GET.
     pub(crate) fn query(&self, known: &[&str]) -> Query {
-        Query::of(&self.parts.uri, known)
-    }
-
-    /// The query parameters of a GET. Also allows `stale`.
-    pub(crate) fn read_query(&self, known: &[&str]) -> Query {
-        let mut known = known.to_vec();
-        known.push("stale");
-        self.query(&known)
+        if self.is_read {
+            Query::of_read(&self.uri, known)
+        } else {
+            Query::of(&self.uri, known)
+        }
     }
 
     /// The trace context of the request.
@@ -176,14 +183,6 @@ impl Head {
     /// from the request's arrival.
     pub(crate) fn caller(&self, api: &Api) -> Caller {
         self.caller_from(api, self.arrival)
-    }
-
-    /// Returns the caller of a GET whose only query parameter is `stale`, and the value of that parameter.
-    pub(crate) fn reader(&self, api: &Api) -> Result<(Caller, bool), Problem> {
-        let mut query = self.read_query(&[]);
-        let stale = query.flag("stale");
-        query.finish()?;
-        Ok((self.caller(api).with_stale_reads(stale), stale))
     }
 
     /// As [`Self::caller`], for work that may take as long as a long poll.
@@ -208,22 +207,4 @@ pub(crate) fn unbuffered(mut response: Response) -> Response {
     let as_it_is = HeaderValue::from_static("no-cache, no-transform");
     headers.insert(header::CACHE_CONTROL, as_it_is);
     response
-}
-
-/// Adds headers that mark a response as possibly out of date, because only this node's data was read.
-pub(crate) fn mark_stale(api: &Api, mut response: Response) -> Response {
-    let index = api.services().core.applied_index();
-    let headers = response.headers_mut();
-    headers.insert(LIBRA_STALE, HeaderValue::from_static("true"));
-    headers.insert(LIBRA_APPLIED_INDEX, HeaderValue::from(index));
-    response
-}
-
-/// Marks the response as possibly out of date, if the client has allowed stale data.
-pub(crate) fn mark_if_stale(api: &Api, stale: bool, response: Response) -> Response {
-    if stale {
-        mark_stale(api, response)
-    } else {
-        response
-    }
 }

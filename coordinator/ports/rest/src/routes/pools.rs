@@ -7,26 +7,25 @@ use http::{StatusCode, header};
 use libra_api::{ChangePoolRequest, Pool, PoolList, PutPoolRequest, Timestamp};
 use libra_service::PoolSnapshot;
 
-use super::{Head, mark_if_stale};
+use super::NoQuery;
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, PoolPath};
 use crate::problem::Problem;
 
 /// Lists the pools, by name.
 #[utoipa::path(get, path = "/api/v1/pools", operation_id = "listPools", tag = "pools",
-    params(("stale" = Option<bool>, Query, description = super::STALE)),
     responses((status = 200, description = "The pools", body = PoolList)))]
-pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let (caller, stale) = head.reader(&api)?;
+pub(crate) async fn list(
+    State(api): State<Api>,
+    NoQuery(caller): NoQuery,
+) -> Result<Response, Problem> {
     let pools = api.services().pools.pools(&caller).await?;
     let pools = pools.iter().map(view).collect();
-    let answer = Json(PoolList { pools }).into_response();
-    Ok(mark_if_stale(&api, stale, answer))
+    Ok(Json(PoolList { pools }).into_response())
 }
 
 /// Creates or replaces a pool.
 #[utoipa::path(put, path = "/api/v1/pools/{name}", operation_id = "putPool", tag = "pools",
-    params(("name" = String, Path, description = "The pool's name", example = "nightly")),
     request_body = PutPoolRequest,
     responses(
         (status = 200, description = "The pool was replaced", body = Pool),
@@ -36,12 +35,10 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 pub(crate) async fn put(
     State(api): State<Api>,
     PoolPath(name): PoolPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     body: JsonBody<PutPoolRequest>,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
     let change = body.value.0;
-    let caller = head.caller(&api);
     let (pool, made) = api
         .services()
         .pools
@@ -62,7 +59,6 @@ pub(crate) async fn put(
 
 /// Changes the given settings of a pool. The others stay as they are.
 #[utoipa::path(patch, path = "/api/v1/pools/{name}", operation_id = "changePool", tag = "pools",
-    params(("name" = String, Path, description = "The pool's name", example = "nightly")),
     request_body = ChangePoolRequest,
     responses(
         (status = 200, description = "The pool as it is now", body = Pool),
@@ -71,12 +67,10 @@ pub(crate) async fn put(
 pub(crate) async fn patch(
     State(api): State<Api>,
     PoolPath(name): PoolPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     body: JsonBody<ChangePoolRequest>,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
     let change = body.value.0;
-    let caller = head.caller(&api);
     let pool = api
         .services()
         .pools
@@ -87,7 +81,6 @@ pub(crate) async fn patch(
 
 /// Deletes a pool that holds no statements.
 #[utoipa::path(delete, path = "/api/v1/pools/{name}", operation_id = "deletePool", tag = "pools",
-    params(("name" = String, Path, description = "The pool's name", example = "nightly")),
     responses(
         (status = 204, description = "Deleted"),
         (status = 404, description = "No such pool"),
@@ -96,11 +89,9 @@ pub(crate) async fn patch(
 pub(crate) async fn delete(
     State(api): State<Api>,
     PoolPath(name): PoolPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     _: NoBody,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
-    let caller = head.caller(&api);
     api.services().pools.delete_pool(&caller, &name).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -16,7 +16,7 @@ use libra_storage::{DownloadFormat, LineFormat, ResultReader};
 use tokio::time::timeout;
 
 use super::present::{self, columns, render_options};
-use super::{AnyHead, Head, mark_if_stale, unbuffered};
+use super::{AnyHead, Head, unbuffered};
 use crate::Api;
 use crate::extract::StatementPath;
 use crate::extract::accept::{ARROW, CSV, JSON, JSON_LINES, negotiate};
@@ -41,8 +41,6 @@ const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/statements/{jobId}/result",
     operation_id = "getResult", tag = "statements",
     params(
-        ("sessionId" = String, Path, description = "The session's id", example = "default"),
-        ("jobId" = String, Path, description = "The statement's id", example = "job-17"),
         ("offset" = Option<u64>, Query, description = "The first row (JSON and CSV)"),
         ("limit" = Option<u64>, Query, minimum = 1,
             description =
@@ -51,7 +49,6 @@ const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
         ("follow" = Option<bool>, Query, description =
             "Also of a statement that has not ended: the rows so far, then the others as they come (not JSON)"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings (JSON)"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The result", content(
@@ -88,13 +85,8 @@ pub(crate) async fn in_format(
     }
 }
 
-async fn open(
-    api: &Api,
-    head: &Head,
-    path: &StatementPath,
-    stale: bool,
-) -> Result<OpenResult, ServiceError> {
-    let caller = head.caller(api).with_stale_reads(stale);
+async fn open(api: &Api, head: &Head, path: &StatementPath) -> Result<OpenResult, ServiceError> {
+    let caller = head.caller(api);
     let session = path.session.as_ref();
     api.services()
         .results
@@ -103,13 +95,12 @@ async fn open(
 }
 
 async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["offset", "limit", "bigint"]);
+    let mut query = head.query(&["offset", "limit", "bigint"]);
     let offset = query.number("offset", &(0..=MAX_ROWS), 0);
     let limit = query.number("limit", &(1..=10_000), 1000);
     let options = render_options(&mut query);
-    let stale = query.flag("stale");
     query.finish()?;
-    let opened = open(api, head, path, stale).await?;
+    let opened = open(api, head, path).await?;
     let job_id = opened.job.to_string();
     let page = match opened.reader {
         None => ResultPage {
@@ -135,7 +126,7 @@ async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, 
             }
         }
     };
-    Ok(mark_if_stale(api, stale, Json(page).into_response()))
+    Ok(Json(page).into_response())
 }
 
 async fn lines(
@@ -145,11 +136,10 @@ async fn lines(
     format: LineFormat,
     content_type: HeaderValue,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["offset", "limit", "follow"]);
+    let mut query = head.query(&["offset", "limit", "follow"]);
     let follows = query.flag("follow");
     let offset = query.number("offset", &(0..=MAX_ROWS), 0);
     let limit = query.number_opt("limit", &(1..=MAX_ROWS));
-    let stale = query.flag("stale");
     if follows && (offset > 0 || limit.is_some()) {
         query.refuse("follow", "no `offset` and no `limit` beside it");
     }
@@ -157,7 +147,7 @@ async fn lines(
     if follows {
         return follow(api, head, path, DownloadFormat::Lines(format), content_type).await;
     }
-    let opened = open(api, head, path, stale).await?;
+    let opened = open(api, head, path).await?;
     let job = opened.job;
     let body = match &opened.reader {
         None => Body::empty(),
@@ -168,22 +158,17 @@ async fn lines(
         }
     };
     let answer = ([(header::CONTENT_TYPE, content_type)], body).into_response();
-    Ok(mark_if_stale(
-        api,
-        stale,
-        unbuffered(with_row_count(answer, opened.reader.as_ref())),
-    ))
+    Ok(unbuffered(with_row_count(answer, opened.reader.as_ref())))
 }
 
 async fn arrow(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["follow"]);
+    let mut query = head.query(&["follow"]);
     let follows = query.flag("follow");
-    let stale = query.flag("stale");
     query.finish()?;
     if follows {
         return follow(api, head, path, DownloadFormat::Arrow, ARROW_TYPE).await;
     }
-    let opened = open(api, head, path, stale).await?;
+    let opened = open(api, head, path).await?;
     let job = opened.job;
     let body = match &opened.reader {
         None => Body::from(OpenResult::empty_arrow()?),
@@ -194,11 +179,7 @@ async fn arrow(api: &Api, head: &Head, path: &StatementPath) -> Result<Response,
         }
     };
     let answer = ([(header::CONTENT_TYPE, ARROW_TYPE)], body).into_response();
-    Ok(mark_if_stale(
-        api,
-        stale,
-        unbuffered(with_row_count(answer, opened.reader.as_ref())),
-    ))
+    Ok(unbuffered(with_row_count(answer, opened.reader.as_ref())))
 }
 
 /// Sends the rows of a running statement as they arrive.

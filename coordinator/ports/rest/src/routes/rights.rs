@@ -9,7 +9,7 @@ use libra_proto::registry::GrantChange;
 use libra_proto::types::Naming;
 use libra_service::{ALL, GrantFilter, GrantOutcome, RightsQuestion, parse_grants};
 
-use super::{Head, mark_if_stale};
+use super::Head;
 use crate::Api;
 use crate::extract::{JsonBody, OptionalJsonBody};
 use crate::problem::Problem;
@@ -26,12 +26,11 @@ const MAX_WARNING_CHARS: usize = 1_000;
         ("missing" = Option<bool>, Query, description =
             "List the rights that statements lacked while `rights` was `report` or `on`, and that nobody has \
              granted since"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The grants", body = GrantList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["user", "object", "missing"]);
-    let (missing, stale) = (query.flag("missing"), query.flag("stale"));
+    let mut query = head.query(&["user", "object", "missing"]);
+    let missing = query.flag("missing");
     let mut text = |name| {
         query
             .parsed::<String>(name, "a text")
@@ -39,7 +38,7 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     };
     let (user, object) = (text("user"), text("object"));
     query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let caller = head.caller(&api);
     let filter = GrantFilter {
         missing,
         user: user.as_deref(),
@@ -50,8 +49,7 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     let grants = grants
         .map(|it| Grant::new(&it.record, it.warning))
         .collect();
-    let response = Json(GrantList { grants }).into_response();
-    Ok(mark_if_stale(&api, stale, response))
+    Ok(Json(GrantList { grants }).into_response())
 }
 
 /// Says what a user may do, and why. `SHOW GRANTS FOR USER` gives the same reasons.

@@ -8,28 +8,24 @@ use libra_proto::admin::{ListServerGroupsResponse, ReplaceServersResponse, Serve
 use libra_service::OtherSettings;
 
 use super::message::respond;
-use super::{Head, mark_if_stale};
+use super::{Head, NoQuery};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, ServerGroupPath};
 use crate::problem::Problem;
 
 /// Lists the server groups, with their servers.
 #[utoipa::path(get, path = "/api/v1/server-groups", operation_id = "listServerGroups", tag = "server groups",
-    params(("stale" = Option<bool>, Query, description = super::STALE)),
     responses((status = 200, description = "The server groups", body = ListServerGroupsResponse)))]
-pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let (caller, stale) = head.reader(&api)?;
+pub(crate) async fn list(
+    State(api): State<Api>,
+    NoQuery(caller): NoQuery,
+) -> Result<Response, Problem> {
     let server_groups = api.services().servers.server_groups(&caller).await?;
-    let answer = respond(ListServerGroupsResponse { server_groups });
-    Ok(mark_if_stale(&api, stale, answer))
+    Ok(respond(ListServerGroupsResponse { server_groups }))
 }
 
 /// Shows a server group.
 #[utoipa::path(get, path = "/api/v1/server-groups/{name}", operation_id = "getServerGroup", tag = "server groups",
-    params(
-        ("name" = String, Path, description = "The server group's name", example = "bi"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
-    ),
     responses(
         (status = 200, description = "The server group", body = ServerGroup),
         (status = 404, description = "No such server group"),
@@ -37,18 +33,16 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 pub(crate) async fn get(
     State(api): State<Api>,
     ServerGroupPath(name): ServerGroupPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
 ) -> Result<Response, Problem> {
-    let (caller, stale) = head.reader(&api)?;
     let group = api.services().servers.server_group(&caller, &name).await?;
-    Ok(mark_if_stale(&api, stale, respond(group)))
+    Ok(respond(group))
 }
 
 /// Creates a server group, or replaces all its settings.
 ///
 /// Servers with another `config` are replaced. With settings, `default` launches its servers instead of using fixed ones.
 #[utoipa::path(put, path = "/api/v1/server-groups/{name}", operation_id = "putServerGroup", tag = "server groups",
-    params(("name" = String, Path, description = "The server group's name", example = "bi")),
     request_body = PutServerGroupRequest,
     responses(
         (status = 200, description = "The server group as it is now", body = ServerGroup),
@@ -81,7 +75,6 @@ pub(crate) async fn put(
 #[utoipa::path(post, path = "/api/v1/server-groups/{name}/replace", operation_id = "replaceServers",
     tag = "server groups",
     params(
-        ("name" = String, Path, description = "The server group's name", example = "bi"),
         ("force" = Option<bool>, Query, description =
             "Sessions leave the old servers even if they lose something, and streaming queries are cancelled"),
     ),
@@ -112,7 +105,6 @@ pub(crate) async fn replace(
 /// `default` only loses its settings, and follows `spark.remote` or `spark.launch` again.
 #[utoipa::path(delete, path = "/api/v1/server-groups/{name}", operation_id = "deleteServerGroup",
     tag = "server groups",
-    params(("name" = String, Path, description = "The server group's name", example = "bi")),
     responses(
         (status = 204, description = "Deleted"),
         (status = 404, description = "No such server group"),
@@ -121,11 +113,9 @@ pub(crate) async fn replace(
 pub(crate) async fn delete(
     State(api): State<Api>,
     ServerGroupPath(name): ServerGroupPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     _: NoBody,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
-    let caller = head.caller(&api);
     api.services()
         .servers
         .remove_server_group(&caller, &name)

@@ -17,7 +17,7 @@ use libra_service::{
     Caller, FieldError, NewSession, SessionFilter, SessionSnapshot, body_hash, losses,
 };
 
-use super::{Head, mark_if_stale};
+use super::{Head, NoQuery};
 use crate::Api;
 use crate::extract::{NoBody, OptionalJsonBody, SessionPath, headers};
 use crate::problem::Problem;
@@ -28,7 +28,7 @@ const PATH: &str = "/api/v1/sessions";
 #[utoipa::path(post, path = "/api/v1/sessions", operation_id = "createSession", tag = "sessions",
     params(
         ("Idempotency-Key" = Option<String>, Header, description =
-            "A unique key of your choice: requests with the same key take effect once"),
+            super::IDEMPOTENCY_KEY_HELP),
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
     ),
     request_body(content = CreateSessionRequest, description = "All fields are optional"),
@@ -71,20 +71,15 @@ pub(crate) async fn create(
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query, description = "Only sessions after this id"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The sessions", body = SessionList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["limit", "after"]);
+    let mut query = head.query(&["limit", "after"]);
     let limit = query.number("limit", &(1..=1000), 100);
     let after = query.parsed::<SessionId>("after", "a session id");
-    let stale = query.flag("stale");
     query.finish()?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let (caller, all) = (
-        head.caller(&api).with_stale_reads(stale),
-        SessionFilter::default(),
-    );
+    let (caller, all) = (head.caller(&api), SessionFilter::default());
     let listing = api
         .services()
         .sessions
@@ -95,17 +90,13 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
         total: page.total as u64,
         next: page.next,
     };
-    Ok(mark_if_stale(&api, stale, Json(view).into_response()))
+    Ok(Json(view).into_response())
 }
 
 /// Shows a session.
 ///
 /// In SHARED mode, `default` always exists. If `session.default` is `per-user`, it is the caller's own session.
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}", operation_id = "getSession", tag = "sessions",
-    params(
-        ("sessionId" = String, Path, description = "The session's id", example = "default"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
-    ),
     responses(
         (status = 200, description = "The session", body = Session),
         (status = 404, description = "No such session"),
@@ -113,21 +104,19 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 pub(crate) async fn get(
     State(api): State<Api>,
     SessionPath(id): SessionPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
 ) -> Result<Response, Problem> {
-    let (caller, stale) = head.reader(&api)?;
     let session = api
         .services()
         .sessions
         .session_or_new_default(&caller, &id)
         .await?;
     let view = Json(view(&caller, &session));
-    Ok(mark_if_stale(&api, stale, view.into_response()))
+    Ok(view.into_response())
 }
 
 /// Closes a session; its running statements are cancelled.
 #[utoipa::path(delete, path = "/api/v1/sessions/{sessionId}", operation_id = "closeSession", tag = "sessions",
-    params(("sessionId" = String, Path, description = "The session's id", example = "user-alice")),
     responses(
         (status = 204, description = "Closed, or was closed before"),
         (status = 404, description = "No such session"),
@@ -136,11 +125,9 @@ pub(crate) async fn get(
 pub(crate) async fn close(
     State(api): State<Api>,
     SessionPath(id): SessionPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     _: NoBody,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
-    let caller = head.caller(&api);
     api.services().sessions.close_session(&caller, &id).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

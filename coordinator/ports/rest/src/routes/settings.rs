@@ -6,19 +6,19 @@ use axum::response::{IntoResponse, Response};
 use libra_api::{ChangeSettingsRequest, Setting, SettingList};
 use libra_proto::admin;
 
-use super::{Head, mark_if_stale};
+use super::NoQuery;
 use crate::Api;
 use crate::extract::JsonBody;
 use crate::problem::Problem;
 
 /// Lists the settings of the cluster.
 #[utoipa::path(get, path = "/api/v1/settings", operation_id = "listSettings", tag = "cluster",
-    params(("stale" = Option<bool>, Query, description = super::STALE)),
     responses((status = 200, description = "The settings", body = SettingList)))]
-pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let (caller, stale) = head.reader(&api)?;
-    let answer = view(&api.services().cluster.settings(&caller).await?).into_response();
-    Ok(mark_if_stale(&api, stale, answer))
+pub(crate) async fn list(
+    State(api): State<Api>,
+    NoQuery(caller): NoQuery,
+) -> Result<Response, Problem> {
+    Ok(view(&api.services().cluster.settings(&caller).await?).into_response())
 }
 
 /// Changes settings of the cluster: all given settings, or none if one is not valid.
@@ -30,12 +30,10 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     ))]
 pub(crate) async fn change(
     State(api): State<Api>,
-    head: Head,
+    NoQuery(caller): NoQuery,
     body: JsonBody<ChangeSettingsRequest>,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
     let ChangeSettingsRequest(changes) = &body.value;
-    let caller = head.caller(&api);
     let (settings, _) = api
         .services()
         .cluster

@@ -17,7 +17,7 @@ use libra_storage::history::CONDITIONS;
 use tokio::time::Instant;
 
 use super::present::{self, RowOptions};
-use super::{AnyHead, Head, mark_if_stale};
+use super::{AnyHead, Head, NoQuery};
 use crate::extract::accept::{JSON, JSON_LINES, negotiate};
 use crate::extract::{JsonBody, NoBody, SessionPath, StatementPath, headers};
 use crate::problem::Problem;
@@ -39,7 +39,6 @@ const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-repl
 /// `REFRESH TABLE` before you read them.
 #[utoipa::path(post, path = "/api/v1/sessions/{sessionId}/statements", operation_id = "submitStatement", tag = "statements",
     params(
-        ("sessionId" = String, Path, description = "The session's id", example = "default"),
         ("wait" = Option<f64>, Query, minimum = 0, maximum = 60,
             description =
                 "How many seconds to wait for the statement to end; 10 by default. The answer \
@@ -48,7 +47,7 @@ const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-repl
             description = "How many rows to return; 1000 by default"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings"),
         ("Idempotency-Key" = Option<String>, Header, description =
-            "A unique key of your choice: requests with the same key take effect once"),
+            super::IDEMPOTENCY_KEY_HELP),
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
         ("X-Libra-Reuse" = Option<bool>, Header, description = "`false`: Spark runs the query, even if Libra has its result"),
         ("X-Libra-Client-Session" = Option<String>, Header, pattern = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", description =
@@ -156,11 +155,9 @@ fn with_headers(mut response: Response, caller: &Caller, submitted: &Submitted) 
 /// Lists the statements of a session, newest first, without rows.
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/statements", operation_id = "listStatementsOfSession", tag = "statements",
     params(
-        ("sessionId" = String, Path, description = "The session", example = "default"),
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query, description = "Only statements accepted before this one"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The statements", content(
@@ -186,7 +183,6 @@ pub(crate) async fn list_of_session(
         ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000,
             description = "The most entries to return; 100 by default"),
         ("after" = Option<String>, Query, description = "Only statements accepted before this one"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The statements", content(
@@ -206,17 +202,16 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
     // If the path names the session, there is no query parameter for the session.
     let names = names.filter(|name| of_session.is_none() || *name != "session");
     let known: Vec<_> = names.chain(["limit", "after"]).collect();
-    let mut query = head.read_query(&known);
+    let mut query = head.query(&known);
     let mut filter = query.statement_filter();
     if let Some(session) = of_session {
         filter.session = Some(session);
     }
     let after = query.parsed("after", "a job id, `job-` and a number");
     let limit = query.number_opt("limit", &(1..=MAX_PAGE_SIZE));
-    let stale = query.flag("stale");
     query.finish()?;
     let form = negotiate(head.headers(), &[JSON, JSON_LINES])?;
-    let caller = head.caller(api).with_stale_reads(stale);
+    let caller = head.caller(api);
     let default_limit = if form == JSON { 100 } else { MAX_PAGE_SIZE };
     let count = usize::try_from(limit.unwrap_or(default_limit)).unwrap_or(usize::MAX);
     let listing = api
@@ -229,7 +224,7 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
         let lines = lines(api.services().clone(), caller, filter, page, all_pages);
         let content_type = [(header::CONTENT_TYPE, JSON_LINES)];
         let response = (content_type, Body::from_stream(lines)).into_response();
-        return Ok(mark_if_stale(api, stale, response));
+        return Ok(response);
     }
     let services = api.services();
     let batches = services
@@ -243,7 +238,7 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
         statements: statements.collect::<Result<_, _>>()?,
         next: page.next.map(|job| job.to_string()),
     };
-    Ok(mark_if_stale(api, stale, Json(view).into_response()))
+    Ok(Json(view).into_response())
 }
 
 /// Sends a list of statements as JSON lines. Sends the page `first`, and all later pages if `all_pages` is true.
@@ -288,8 +283,6 @@ fn lines(
 /// Shows a statement. With `wait`, waits for the statement's end first.
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/statements/{jobId}", operation_id = "getStatement", tag = "statements",
     params(
-        ("sessionId" = String, Path, description = "The session's id", example = "default"),
-        ("jobId" = String, Path, description = "The statement's id", example = "job-17"),
         ("wait" = Option<f64>, Query, minimum = 0, maximum = 60,
             description =
                 "How many seconds to wait for the statement to end; 0 by default. The answer comes \
@@ -297,7 +290,6 @@ fn lines(
         ("rows" = Option<u64>, Query, minimum = 0, maximum = 1000,
             description = "How many rows to return; 1000 by default"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses(
         (status = 200, description = "The statement", body = Statement),
@@ -308,12 +300,11 @@ pub(crate) async fn get(
     path: StatementPath,
     head: Head,
 ) -> Result<Response, Problem> {
-    let mut query = head.read_query(&["wait", "rows", "bigint"]);
+    let mut query = head.query(&["wait", "rows", "bigint"]);
     let wait = query.seconds("wait", MAX_WAIT_SECONDS, Duration::ZERO);
     let row_options = RowOptions::read(&mut query);
-    let stale = query.flag("stale");
     query.finish()?;
-    let caller = head.caller(&api).with_stale_reads(stale);
+    let caller = head.caller(&api);
     let until = Instant::now() + head.limit_wait(wait);
     let session = path.session.as_ref();
     let services = api.services();
@@ -322,16 +313,12 @@ pub(crate) async fn get(
         .await_statement(&caller, path.job, session, until);
     let statement = waiting.await?;
     let view = present::statement_with_rows(&api, &caller, &statement, row_options).await?;
-    Ok(mark_if_stale(&api, stale, Json(view).into_response()))
+    Ok(Json(view).into_response())
 }
 
 /// Cancels a statement.
 #[utoipa::path(post, path = "/api/v1/sessions/{sessionId}/statements/{jobId}/cancel",
     operation_id = "cancelStatement", tag = "statements",
-    params(
-        ("sessionId" = String, Path, description = "The session's id", example = "default"),
-        ("jobId" = String, Path, description = "The statement's id", example = "job-17"),
-    ),
     responses(
         (status = 200, description =
             "The statement is being cancelled, or has already ended", body = Statement),
@@ -340,12 +327,10 @@ pub(crate) async fn get(
 pub(crate) async fn cancel(
     State(api): State<Api>,
     path: StatementPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     _: NoBody,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
     let session = path.session.as_ref();
-    let caller = head.caller(&api);
     let statement = api
         .services()
         .statements

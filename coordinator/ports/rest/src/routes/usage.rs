@@ -12,7 +12,7 @@ use libra_service::{Grouping, ServiceError, StatementFilter};
 use libra_storage::history::{NamedUsage, UsageBy};
 
 use super::result::CSV_TYPE;
-use super::{AnyHead, Head, mark_if_stale};
+use super::{AnyHead, Head};
 use crate::Api;
 use crate::extract::Query;
 use crate::extract::accept::{CSV, JSON, negotiate};
@@ -57,7 +57,6 @@ const CSV_HEADER: [&str; 14] = [
         ("since" = Option<String>, Query, description = "The first day, such as 2026-12-01"),
         ("until" = Option<String>, Query, description =
             "The day after the last one. With a time of day, this day still counts"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
     ),
     responses((status = 200, description = "The usage", content(
         (UsageList = "application/json"),
@@ -73,11 +72,10 @@ pub(crate) async fn get(
 
 /// The usage in one of the formats that [`get`] supports.
 pub(crate) async fn in_format(api: &Api, head: &Head, format: &str) -> Result<Response, Problem> {
-    let mut query = head.read_query(&PARAMETERS);
+    let mut query = head.query(&PARAMETERS);
     let (by, period_ms) = selection(&mut query);
-    let stale = query.flag("stale");
     query.finish()?;
-    let caller = head.caller(api).with_stale_reads(stale);
+    let caller = head.caller(api);
     let usage = api
         .services()
         .statements
@@ -90,7 +88,7 @@ pub(crate) async fn in_format(api: &Api, head: &Head, format: &str) -> Result<Re
     } else {
         Json(UsageList { usage }).into_response()
     };
-    Ok(mark_if_stale(api, stale, response))
+    Ok(response)
 }
 
 /// Reads [`PARAMETERS`]. The period is in milliseconds since the Unix epoch.

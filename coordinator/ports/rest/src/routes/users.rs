@@ -6,32 +6,27 @@ use libra_api::HandOverRequest;
 use libra_proto::admin::{ChangeUserResponse, HandOverResponse, ListUsersResponse, User};
 
 use super::message::respond;
-use super::{Head, mark_if_stale};
+use super::{Head, NoQuery};
 use crate::Api;
 use crate::extract::{JsonBody, NoBody, UserPath};
 use crate::problem::Problem;
 
 /// Lists the users.
 #[utoipa::path(get, path = "/api/v1/users", operation_id = "listUsers", tag = "users",
-    params(
-        ("stale" = Option<bool>, Query, description = super::STALE),
-    ),
     responses(
         (status = 200, description = "The users", body = ListUsersResponse),
     ))]
-pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let (caller, stale) = head.reader(&api)?;
+pub(crate) async fn list(
+    State(api): State<Api>,
+    NoQuery(caller): NoQuery,
+) -> Result<Response, Problem> {
     let users = api.services().users.users(&caller).await?;
     let answer = ListUsersResponse { users };
-    Ok(mark_if_stale(&api, stale, respond(answer)))
+    Ok(respond(answer))
 }
 
 /// Shows a user. Plain users see only themselves.
 #[utoipa::path(get, path = "/api/v1/users/{user}", operation_id = "getUser", tag = "users",
-    params(
-        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
-        ("stale" = Option<bool>, Query, description = super::STALE),
-    ),
     responses(
         (status = 200, description = "The user", body = User),
         (status = 404, description = "No such user"),
@@ -39,17 +34,15 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 pub(crate) async fn get(
     State(api): State<Api>,
     UserPath(user): UserPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
 ) -> Result<Response, Problem> {
-    let (caller, stale) = head.reader(&api)?;
     let details = api.services().users.user(&caller, user.as_str()).await?;
-    Ok(mark_if_stale(&api, stale, respond(details.user)))
+    Ok(respond(details.user))
 }
 
 /// Locks a user out on all ports, and ends their sessions, statements and batches.
 #[utoipa::path(post, path = "/api/v1/users/{user}/disable", operation_id = "disableUser", tag = "users",
     params(
-        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
         ("force" = Option<bool>, Query, description = "Also accept a user whom Libra has never seen"),
     ),
     responses(
@@ -76,9 +69,6 @@ pub(crate) async fn disable(
 
 /// Lets a disabled user in again, with the tokens that they had.
 #[utoipa::path(post, path = "/api/v1/users/{user}/enable", operation_id = "enableUser", tag = "users",
-    params(
-        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
-    ),
     responses(
         (status = 200, description = "The user is enabled", body = ChangeUserResponse),
         (status = 404, description = "No such user"),
@@ -86,23 +76,19 @@ pub(crate) async fn disable(
 pub(crate) async fn enable(
     State(api): State<Api>,
     UserPath(user): UserPath,
-    head: Head,
+    NoQuery(caller): NoQuery,
     _: NoBody,
 ) -> Result<Response, Problem> {
-    head.query(&[]).finish()?;
     let outcome = api
         .services()
         .users
-        .enable_user(&head.caller(&api), user.as_str())
+        .enable_user(&caller, user.as_str())
         .await?;
     Ok(respond(outcome))
 }
 
 /// Gives all that a user owns to another one. After a timeout or after `failures`, repeat the request.
 #[utoipa::path(post, path = "/api/v1/users/{user}/hand-over", operation_id = "handOver", tag = "users",
-    params(
-        ("user" = String, Path, description = "The user's name", example = "ann", pattern = "^[A-Za-z0-9._@-]{1,128}$"),
-    ),
     request_body = HandOverRequest,
     responses(
         (status = 200, description = "What was handed over, and what was not", body = HandOverResponse),
