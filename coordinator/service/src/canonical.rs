@@ -1,45 +1,17 @@
 //! Hashes the JSON bodies of requests. Equal values give the same hash, regardless of the order of fields and of white
 //! space.
 
-use std::collections::BTreeMap;
-
 use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the XXH3-128 hash of the body, with sorted fields and without white space.
 pub fn body_hash(body: &Value) -> Vec<u8> {
-    let mut text = String::new();
-    write(body, &mut text);
-    xxh3_128(text.as_bytes()).to_be_bytes().to_vec()
-}
-
-/// Appends the value to `text`, with sorted fields. serde_json does not always sort them: with its feature
-/// `preserve_order`, which any crate of the build can enable, the fields keep their order.
-fn write(value: &Value, text: &mut String) {
-    match value {
-        Value::Object(fields) => {
-            text.push('{');
-            let sorted: BTreeMap<_, _> = fields.iter().collect();
-            for (name, value) in sorted {
-                text.push_str(&Value::from(name.as_str()).to_string());
-                text.push(':');
-                write(value, text);
-                text.push(',');
-            }
-            text.push('}');
-        }
-        Value::Array(items) => {
-            text.push('[');
-            for item in items {
-                write(item, text);
-                text.push(',');
-            }
-            text.push(']');
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            text.push_str(&value.to_string());
-        }
-    }
+    // With serde_json's feature `preserve_order`, which any crate of the build can enable, fields keep their order.
+    let mut sorted = body.clone();
+    sorted.sort_all_objects();
+    xxh3_128(sorted.to_string().as_bytes())
+        .to_be_bytes()
+        .to_vec()
 }
 
 #[cfg(test)]

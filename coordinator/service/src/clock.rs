@@ -78,7 +78,8 @@ impl LastSeen {
     }
 }
 
-fn millis(duration: Duration) -> u64 {
+/// Whole milliseconds, at most [`u64::MAX`].
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -21,6 +21,7 @@ use crate::auth::passwords::Login;
 use crate::auth::tokens::{
     BOOTSTRAP, READER, admins, hash, is_active, is_built_in_user, looks_like_token, parts,
 };
+use crate::clock::millis;
 use crate::registry::consensus::wait_for_leader;
 use crate::{AuthService, ErrorCode, Identity, Role, ServiceError};
 
@@ -162,10 +163,9 @@ impl AuthService {
     fn identity_of_login(&self, login: Login) -> Option<Identity> {
         // The registry stores this value, so it must say nothing about the password.
         let credential = hash(&format!("ldap {}", login.user));
-        let replaced_at_ms = login.ended_since.map(|since| {
-            let since_ms = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
-            self.core.now_ms().saturating_sub(since_ms).max(1)
-        });
+        let replaced_at_ms = login
+            .ended_since
+            .map(|since| self.core.now_ms().saturating_sub(millis(since)).max(1));
         let claims = Claims {
             user: login.user,
             groups: login.groups,
@@ -383,8 +383,7 @@ impl AuthService {
             0 => u64::MAX,
             expires_at_ms => expires_at_ms.saturating_add(more_ms),
         };
-        let grace = self.core.options.config.security.expired_grace.as_millis();
-        let grace_ms = u64::try_from(grace).unwrap_or(u64::MAX);
+        let grace_ms = millis(self.core.options.config.security.expired_grace);
         let ends_at_ms = ends_after(leeway_ms);
         let grace_ends_at_ms = ends_after(leeway_ms.max(grace_ms));
         let now_ms = self.core.now_ms();

@@ -10,7 +10,7 @@ use libra_actors::spark::{
 use libra_config::{Launch, Manager, why_locked};
 use libra_proto::registry::{
     ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
-    applied, command,
+    command,
 };
 use libra_proto::types::{EVERYONE, GrantError, Naming};
 use libra_raft::registry::Registry;
@@ -392,11 +392,9 @@ impl RightsService {
             grants,
             change: change.into(),
         };
-        let applied = self
-            .core
-            .propose(caller, command::Kind::ChangeGrants(change))
-            .await?;
-        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
+        self.core
+            .change(caller, command::Kind::ChangeGrants(change))
+            .await
     }
 
     /// What a user may do in Spark, with the external groups as last seen.

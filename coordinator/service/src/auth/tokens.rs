@@ -9,6 +9,7 @@ use libra_raft::registry::Registry;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
+use crate::clock::millis;
 use crate::{Allowed, AuthService, Caller, FieldError, Role, ServiceError};
 
 /// The role of a token that only allows to read tables.
@@ -57,9 +58,9 @@ impl AuthService {
             user: new.user,
             groups: new.groups,
             role: new.role,
-            expires_at_ms: match u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX) {
+            expires_at_ms: match millis(lifetime) {
                 0 => 0,
-                millis => self.core.now_ms().saturating_add(millis),
+                lifetime_ms => self.core.now_ms().saturating_add(lifetime_ms),
             },
             created_by: caller.user.to_string(),
             name: new.name,
@@ -205,11 +206,7 @@ fn validate(new: &NewToken) -> Result<(), ServiceError> {
             "at most 3650 days",
         ));
     }
-    if errors.is_empty() {
-        Ok(())
-    } else {
-        Err(ServiceError::invalid_fields(errors))
-    }
+    ServiceError::check_fields(errors)
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl BatchService {
             tokio::select! {
                 changed = timeout_at(until, waiter.changed()) => match changed {
                     Err(_) => break,
-                    Ok(changed) => changed.map_err(|_| ServiceError::no_leader(false))?,
+                    Ok(changed) => changed?,
                 },
                 // This node is shutting down. The client repeats the request on another node.
                 () = self.core.drained() => break,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::clock::now_ms;
 use libra_config::{Address, InvalidAddress};
 use libra_proto::admin::{Member, TriggerSnapshotResponse};
-use libra_proto::registry::{DrainNode, NodeState, RejectionCode, RemoveNode, applied, command};
+use libra_proto::registry::{DrainNode, NodeState, RejectionCode, RemoveNode, command};
 use libra_proto::types::NodeId;
 use libra_raft::{ChangeError, Handle, SnapshotError};
 use serde_json::json;
@@ -259,8 +259,7 @@ impl ClusterService {
             unreachable: self.core.unreachable(),
         };
         let drain = command::Kind::DrainNode(drain);
-        let applied = self.core.propose(caller, drain).await?;
-        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
+        self.core.change(caller, drain).await
     }
 
     /// Writes a snapshot of the registry on this node.

@@ -168,6 +168,16 @@ impl ServiceError {
         Self::new(ErrorCode::InvalidRequest, messages.join("; ")).with_fields(fields)
     }
 
+    /// Fails with [`Self::invalid_fields`] unless `errors` is empty.
+    pub fn check_fields(errors: impl IntoIterator<Item = FieldError>) -> Result<(), Self> {
+        let errors = Vec::from_iter(errors);
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(Self::invalid_fields(errors))
+        }
+    }
+
     /// The error for a request with one invalid field.
     pub fn invalid(
         field: impl Into<String>,

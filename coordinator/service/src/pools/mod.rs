@@ -5,9 +5,7 @@ pub(crate) mod members;
 
 use std::collections::BTreeMap;
 
-use libra_proto::registry::{
-    DeletePool, PausePool, PoolRecord, PutPool, SeedPools, applied, command,
-};
+use libra_proto::registry::{DeletePool, PausePool, PoolRecord, PutPool, SeedPools, command};
 use libra_raft::registry::{PoolLoad, Registry};
 use serde_json::Value;
 
@@ -73,10 +71,7 @@ impl PoolService {
         let seed = command::Kind::SeedPools(SeedPools {
             pools: vec![pool.clone()],
         });
-        let created = match self.core.propose(caller, seed).await? {
-            applied::Result::Done(done) => done.changed,
-            _ => false,
-        };
+        let created = self.core.change(caller, seed).await?;
         // `SeedPools` drops a server group that has just been removed. The second command reports that.
         if !created
             || self
@@ -117,9 +112,7 @@ impl PoolService {
     ) -> Result<(PoolRecord, Vec<String>), ServiceError> {
         let change = self.with_members_of_file(&pool, change.clone());
         let errors = change.apply(&mut pool);
-        if !errors.is_empty() {
-            return Err(ServiceError::invalid_fields(errors));
-        }
+        ServiceError::check_fields(errors)?;
         if let Some(Value::String(group)) = change.0.get("serverGroup") {
             let names: Vec<String> = self
                 .core
@@ -167,12 +160,11 @@ impl PoolService {
             name: name.as_str().to_owned(),
             paused,
         };
-        let applied = self
+        let changed = self
             .core
-            .propose(caller, command::Kind::PausePool(pause))
+            .change(caller, command::Kind::PausePool(pause))
             .await;
-        let applied = applied.map_err(|error| not_found(error, name.as_str()))?;
-        let changed = matches!(applied, applied::Result::Done(done) if done.changed);
+        let changed = changed.map_err(|error| not_found(error, name.as_str()))?;
         Ok((self.pool_here(name)?, changed))
     }
 

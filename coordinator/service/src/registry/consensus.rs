@@ -105,8 +105,18 @@ impl Core {
         caller: &Caller,
         kind: command::Kind,
     ) -> Result<bool, ServiceError> {
-        let applied = self.propose(caller, kind).await?;
+        let changed = self.change(caller, kind).await?;
         self.registry.handle.wait_applied_by_all().await;
+        Ok(changed)
+    }
+
+    /// Does the same as `propose`, and returns whether the command has changed something.
+    pub(crate) async fn change(
+        &self,
+        caller: &Caller,
+        kind: command::Kind,
+    ) -> Result<bool, ServiceError> {
+        let applied = self.propose(caller, kind).await?;
         Ok(matches!(applied, applied::Result::Done(done) if done.changed))
     }
 

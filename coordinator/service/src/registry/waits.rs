@@ -12,6 +12,8 @@ use libra_raft::{ChangeFeed, FeedEvent};
 use parking_lot::Mutex;
 use tokio::sync::{broadcast, watch};
 
+use crate::ServiceError;
+
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Topic {
     Statement(JobId),
@@ -34,10 +36,6 @@ struct State {
 pub(crate) struct Waiters {
     state: Arc<Mutex<State>>,
 }
-
-/// The registry has stopped: there are no further changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stopped;
 
 /// Waits for changes of a statement, of a session, or of both.
 #[derive(Debug)]
@@ -129,7 +127,7 @@ impl Waiters {
 impl State {
     fn subscribe(&mut self, topic: Topic) -> (Topic, watch::Receiver<()>) {
         if self.closed {
-            // A receiver without a sender: its first wait returns [`Stopped`].
+            // A receiver without a sender: its first wait fails.
             return (topic, watch::channel(()).1);
         }
         let sender = self.topics.entry(topic.clone()).or_default();
@@ -170,7 +168,7 @@ impl Waiter {
     ///
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
-    pub(crate) async fn changed(&mut self) -> Result<(), Stopped> {
+    pub async fn changed(&mut self) -> Result<(), ServiceError> {
         let first = self.first.1.changed();
         let changed = match &mut self.second {
             None => first.await,
@@ -179,7 +177,7 @@ impl Waiter {
                 changed = second.changed() => changed,
             },
         };
-        changed.map_err(|_| Stopped)
+        changed.map_err(|_| ServiceError::no_leader(false))
     }
 }
 
@@ -239,9 +237,9 @@ mod tests {
         waiters.state.lock().notify_all();
         assert_eq!(waiter.changed().await, Ok(()));
         waiters.state.lock().close();
-        assert_eq!(waiter.changed().await, Err(Stopped));
+        assert_eq!(waiter.changed().await, Err(ServiceError::no_leader(false)));
         let mut late = waiters.waiter(JOB, None);
-        assert_eq!(late.changed().await, Err(Stopped));
+        assert_eq!(late.changed().await, Err(ServiceError::no_leader(false)));
     }
 
     #[test]

@@ -104,7 +104,7 @@ impl Follower {
                         segment.flatten()
                     }
                     changed = self.waiter.changed() => {
-                        changed.map_err(|_| ServiceError::no_leader(false))?;
+                        changed?;
                         if let Err(error) = self.refresh_source().await {
                             return Ok(Some(self.fail(error)));
                         }
@@ -120,8 +120,7 @@ impl Follower {
                 }
                 continue;
             }
-            let changed = self.waiter.changed().await;
-            changed.map_err(|_| ServiceError::no_leader(false))?;
+            self.waiter.changed().await?;
             if let Err(error) = self.refresh_source().await {
                 return Ok(Some(self.fail(error)));
             }

@@ -14,7 +14,7 @@ pub(crate) mod waiting;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    Cancel, CancelStatements, Cursor, MoveCursor, StatementRecord, StatementState, applied, command,
+    Cancel, CancelStatements, Cursor, MoveCursor, StatementRecord, StatementState, command,
 };
 use libra_proto::types::{JobId, SessionId};
 use libra_raft::registry::Registry;
@@ -70,10 +70,7 @@ impl StatementService {
         until: Instant,
     ) -> Result<StatementSnapshot, ServiceError> {
         let found = self.statement(caller, job, session).await?;
-        if until <= Instant::now() {
-            return Ok(found);
-        }
-        if found.has_ended() {
+        if until <= Instant::now() || found.has_ended() {
             return Ok(found);
         }
         let found = self.until_ended(job, session, until).await?;
@@ -123,7 +120,7 @@ impl StatementService {
             tokio::select! {
                 changed = timeout_at(until, waiter.changed()) => match changed {
                     Err(_) => return Ok(found),
-                    Ok(changed) => changed.map_err(|_| ServiceError::no_leader(false))?,
+                    Ok(changed) => changed?,
                 },
                 // This node is shutting down. The client repeats the request on another node.
                 () = self.core.drained() => return Ok(found),
@@ -135,20 +132,6 @@ impl StatementService {
     /// session are ignored, because in SHARED mode every statement changes the session.
     pub fn waiter(&self, job: JobId) -> Waiter {
         self.core.waiters.waiter(job, None)
-    }
-
-    /// Waits for the next change that `waiter` is subscribed to.
-    ///
-    /// # Errors
-    /// When the registry has stopped.
-    ///
-    /// # Cancel safety
-    /// Nothing is lost when the future is dropped.
-    pub async fn next_change(&self, waiter: &mut Waiter) -> Result<(), ServiceError> {
-        waiter
-            .changed()
-            .await
-            .map_err(|_| ServiceError::no_leader(false))
     }
 
     /// The statements of a session that have not ended, in order of acceptance, at most 100.
@@ -308,10 +291,8 @@ impl StatementService {
             expected: statement.record.cursor,
             next: Some(next),
         };
-        let applied = self
-            .core
-            .propose(caller, command::Kind::MoveCursor(command))
-            .await?;
-        Ok(matches!(applied, applied::Result::Done(done) if done.changed))
+        self.core
+            .change(caller, command::Kind::MoveCursor(command))
+            .await
     }
 }

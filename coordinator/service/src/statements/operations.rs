@@ -122,8 +122,7 @@ impl OperationService {
         caller.may_run()?;
         self.core.refuse_while_draining()?;
         self.pools.check_pool(caller, &operation.pool)?;
-        check_tags(&operation.statement_tags)
-            .map_err(|error| ServiceError::invalid_fields(vec![error]))?;
+        ServiceError::check_fields(check_tags(&operation.statement_tags).err())?;
         let process = &self.core.options.process.identity;
         let mut submit = Submit {
             session_id: operation.session.to_string(),
@@ -182,8 +181,7 @@ impl OperationService {
             if found.state() != StatementState::Queued && !found.waits_again {
                 return Ok(found);
             }
-            let changed = waiter.changed().await;
-            changed.map_err(|_| ServiceError::no_leader(false))?;
+            waiter.changed().await?;
         }
     }
 

@@ -16,6 +16,7 @@ use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 use uuid::Uuid;
 
+use crate::clock::millis;
 use crate::statements::dbt::label_dbt_statement;
 use crate::statements::tags::check_tags;
 use crate::{
@@ -282,9 +283,7 @@ impl StatementService {
                 allowed,
             ));
         }
-        if !errors.is_empty() {
-            return Err(ServiceError::invalid_fields(errors));
-        }
+        ServiceError::check_fields(errors)?;
         let limit = self.core.config().limits.code_bytes;
         let parameters = request.parameters.as_ref().map(Value::to_string);
         let bytes = request.code.len() + parameters.map_or(0, |it| it.len());
@@ -414,9 +413,7 @@ fn submit_span(submission: &Submission) -> Span {
 /// Converts a timeout to milliseconds. The result is at least 1, because 0 means no timeout.
 pub(crate) fn milliseconds(seconds: f64) -> u64 {
     let duration = Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);
-    u64::try_from(duration.as_millis())
-        .unwrap_or(u64::MAX)
-        .max(1)
+    millis(duration).max(1)
 }
 
 fn no_statement() -> ServiceError {

@@ -21,9 +21,7 @@ impl UserService {
     ) -> Result<ChangeUserResponse, ServiceError> {
         caller.may_administer()?;
         let name = &*self.auth.user_named(name);
-        if let Some(error) = user_name_error("user", name) {
-            return Err(ServiceError::invalid_fields(vec![error]));
-        }
+        ServiceError::check_fields(user_name_error("user", name))?;
         if caller.user().as_str() == name {
             return Err(ServiceError::new(
                 ErrorCode::OwnAccount,

@@ -195,9 +195,7 @@ impl UserService {
                 format!("1 to {MAX_USERS_PER_CALL} names"),
             ));
         }
-        if !errors.is_empty() {
-            return Err(ServiceError::invalid_fields(errors));
-        }
+        ServiceError::check_fields(errors)?;
         self.core.catch_up(caller).await?;
         Ok(ChangeGroup {
             group: group.to_owned(),

@@ -285,9 +285,9 @@ impl EventStream {
 
     /// Waits for a change of the statement. `None` if the stream must end. The client then reconnects.
     async fn wait(&mut self) -> Option<()> {
-        let services = self.api.services().clone();
+        let services = self.api.services();
         tokio::select! {
-            changed = timeout_at(self.until, services.statements.next_change(&mut self.waiter)) => {
+            changed = timeout_at(self.until, self.waiter.changed()) => {
                 changed.ok()?.ok()
             }
             () = services.core.drained() => None,
