@@ -8,6 +8,7 @@ use libra_service::clock::now_ms;
 use libra_service::{BatchFilter, Role};
 use maud::{Markup, html};
 
+use super::listing::PAGE_ROWS;
 use super::page::{Visit, redirect_to};
 use super::parts::{duration, facts, head, state, time};
 use super::query::{of_form, with_parameters};
@@ -15,8 +16,6 @@ use super::usage::consumed;
 use crate::extract::BatchPath;
 use crate::problem::Problem;
 
-/// Maximum number of batches on one page.
-const PAGE_SIZE: usize = 100;
 /// The page shows at most this many bytes from the end of a log.
 const SHOWN_LOG_BYTES: u64 = 64 << 10;
 
@@ -39,7 +38,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     let services = visit.api.services();
     let page = services
         .batches
-        .batches(&visit.caller, &filter, after, PAGE_SIZE)
+        .batches(&visit.caller, &filter, after, PAGE_ROWS)
         .await?;
     let content = html! {
         h1 { "Batches" }

@@ -9,13 +9,12 @@ use libra_proto::types::{JobId, Naming, RIGHTS};
 use libra_service::{ALL, GrantFilter, ListedGrant, RightsQuestion, ServiceError, parse_grants};
 use maud::{Markup, html};
 
+use super::listing::{Listing, PAGE_ROWS};
 use super::page::{Visit, redirect_to};
 use super::parts::{head, time};
 use super::query::{of_form, with_parameters};
 use crate::problem::Problem;
 
-/// Number of rows of a list on one page.
-pub(super) const PAGE_ROWS: usize = 100;
 /// Number of missing rights on the page. The latest come first, and the search finds the others.
 const MISSING_ROWS: usize = 10;
 
@@ -33,7 +32,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(&uri, &["user", "to", "object", "page"]);
     let [user, to, object] =
         ["user", "to", "object"].map(|name| query.parsed::<String>(name, "a text"));
-    let page = query.number("page", &(1..=1_000_000), 1) as usize;
+    let listing = Listing::of(&mut query);
     query.finish()?;
     let part = object.as_ref().map(|it| it.trim().to_lowercase());
     let matches = |grant: &Grant| {
@@ -53,7 +52,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
     missing.sort_by_key(|it| std::cmp::Reverse(it.record.at_ms));
     let here = format!("/rights{}", with_parameters(&uri, &[]));
     let back = visit.is_admin().then_some(here.as_str());
-    let shown = granted.iter().skip((page - 1) * PAGE_ROWS).take(PAGE_ROWS);
+    let shown = listing.rows(&granted).iter();
     let content = html! {
         h1 { "Rights" }
         (unless_enforced(&visit))
@@ -72,7 +71,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
                 button { "Search" }
             }
             (grants(shown.map(|it| (&it.record, it.warning.as_deref(), back))))
-            (pages(&uri, page, granted.len()))
+            (listing.links(&uri, "grants", granted.len()))
         }
         @if let Some(back) = back { section { (new_grant(None, back)) } }
     };
@@ -104,20 +103,6 @@ pub(super) fn unless_enforced(visit: &Visit) -> Markup {
             p.waiting {
                 "Rights are not enforced: everybody may read and change all tables. Grants count once the setting "
                 code { "rights" } " is " code { "on" } "."
-            }
-        }
-    }
-}
-
-/// Links to the page before and after `page` of a list with `rows` rows.
-pub(super) fn pages(uri: &Uri, page: usize, rows: usize) -> Markup {
-    let link = |page: usize| with_parameters(uri, &[("page", &page.to_string())]);
-    html! {
-        @if rows > PAGE_ROWS {
-            nav.pages aria-label="Pages of the list" {
-                @if page > 1 { a href=(link(page - 1)) { "Previous" } }
-                span.muted { "Page " (page) " of " (rows.div_ceil(PAGE_ROWS)) }
-                @if page * PAGE_ROWS < rows { a href=(link(page + 1)) { "Next" } }
             }
         }
     }
@@ -298,7 +283,7 @@ pub(super) async fn of_user(visit: &Visit, user: &str) -> Result<Markup, Problem
     Ok(html! {
         section #rights {
             h2 { "Rights " span.muted { "by role and grants" } }
-            (reasons(&rights, 1))
+            (reasons(&rights, &Listing::default()))
             p {
                 @if rights.reasons.len() > PAGE_ROWS { "The first " (PAGE_ROWS) " of " (rights.reasons.len()) ". " }
                 a href=(path_with("/rights/reasons", "user", user)) { "All rights, with the tables that " (user) " owns" }
@@ -313,7 +298,7 @@ pub(super) async fn show_user(uri: Uri, visit: Visit) -> Result<Response, Proble
     let user = query
         .parsed("user", "a name")
         .unwrap_or_else(|| visit.caller.user().to_string());
-    let page = query.number("page", &(1..=1_000_000), 1) as usize;
+    let listing = Listing::of(&mut query);
     query.finish()?;
     let question = RightsQuestion {
         user: &user,
@@ -329,18 +314,18 @@ pub(super) async fn show_user(uri: Uri, visit: Visit) -> Result<Response, Proble
     let content = html! {
         // Each refresh would search all catalogs again.
         h1 data-final { (title) }
-        section { (reasons(&rights, page)) (pages(&uri, page, rights.reasons.len())) }
+        section { (reasons(&rights, &listing)) (listing.links(&uri, "rights", rights.reasons.len())) }
     };
     Ok(visit.page(&title, "/rights", &content))
 }
 
-fn reasons(rights: &RightsOfUser, page: usize) -> Markup {
+fn reasons(rights: &RightsOfUser, listing: &Listing) -> Markup {
     html! {
         @for warning in &rights.warnings { p.waiting { (warning) "." } }
         @if rights.reasons.is_empty() { p.empty { "None." } } @else {
             table.stacked {
                 (head(&[("Right", ""), ("On", ""), ("Why", "")]))
-                tbody { @for reason in rights.reasons.iter().skip((page - 1) * PAGE_ROWS).take(PAGE_ROWS) { tr {
+                tbody { @for reason in listing.rows(&rights.reasons) { tr {
                     @if let Ok(grant) = Grant::parse(&reason.right, &reason.object, &rights.user, Naming::Full) {
                         (right_and_object(&grant))
                     } @else {

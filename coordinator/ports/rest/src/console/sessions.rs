@@ -8,15 +8,13 @@ use libra_proto::types::UserName;
 use libra_service::{Role, SessionFilter, StatementFilter};
 use maud::{Markup, html};
 
+use super::listing::{Listing, PAGE_ROWS};
 use super::page::{Visit, redirect_to};
 use super::parts::{facts, head, state, statements, time};
-use super::query::{of_form, with_parameters};
+use super::query::of_form;
 use crate::extract::SessionPath;
 use crate::problem::Problem;
 use crate::routes::sessions::view;
-
-/// Maximum number of sessions, or of statements of a session, on one page.
-const PAGE_SIZE: usize = 100;
 
 pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     let uri = visit.head.uri();
@@ -27,14 +25,13 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
             .map(String::from),
         ..SessionFilter::default()
     };
-    let page = query.number("page", &(1..=1_000_000), 1) as usize;
+    let listing = Listing::of(&mut query);
     query.finish()?;
     let services = visit.api.services();
     let (sessions, total) = services
         .sessions
-        .sessions_by_last_use(&visit.caller, &filter, (page - 1) * PAGE_SIZE, PAGE_SIZE)
+        .sessions_by_last_use(&visit.caller, &filter, listing.offset(), PAGE_ROWS)
         .await?;
-    let link = |page: usize| with_parameters(uri, &[("page", &page.to_string())]);
     let content = html! {
         h1 { "Sessions " span.muted { (total) } }
         @if visit.role() != Role::User {
@@ -52,10 +49,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
                 tbody { @for it in &sessions { (row(&view(&visit.caller, it), it.client)) } }
             } }
         }
-        nav.pages aria-label="More" {
-            @if page > 1 { a rel="prev" href=(link(page - 1)) { "Previous page" } }
-            @if page * PAGE_SIZE < total { a rel="next" href=(link(page + 1)) { "Next page" } }
-        }
+        (listing.links(uri, "sessions", total))
     };
     Ok(visit.page("Sessions", "/sessions", &content))
 }
@@ -102,7 +96,7 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
     };
     let page = services
         .statements
-        .statements(&visit.caller, &filter, None, PAGE_SIZE)
+        .statements(&visit.caller, &filter, None, PAGE_ROWS)
         .await?;
     let is_live = !matches!(
         session.state,

@@ -10,14 +10,13 @@ use libra_service::{Role, ServiceError, StatementFilter};
 use libra_storage::history::{CONDITIONS, RunTime, STATES};
 use maud::{Markup, html};
 
+use super::listing::PAGE_ROWS;
 use super::page::Visit;
 use super::parts::{bar, duration, head, percent, statements};
 use super::pools::running_summary;
 use super::query::{of_form, with_parameters};
 use crate::problem::Problem;
 
-/// Maximum number of statements on one page.
-const PAGE_SIZE: usize = 100;
 /// Maximum number of users in the list of execution times.
 const MAX_USERS: usize = 1_000;
 const HOUR_MS: u64 = 3_600_000;
@@ -78,7 +77,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
             let longest =
                 services
                     .statements
-                    .longest_statements(&visit.caller, &search.filter, PAGE_SIZE);
+                    .longest_statements(&visit.caller, &search.filter, PAGE_ROWS);
             statements(&longest.await?)
         }
         ListView::Users => {
@@ -131,13 +130,13 @@ async fn newest(visit: &Visit, search: &Search) -> Result<Markup, ServiceError> 
     let listing =
         services
             .statements
-            .statements(&visit.caller, &search.filter, search.after, PAGE_SIZE);
+            .statements(&visit.caller, &search.filter, search.after, PAGE_ROWS);
     let page = listing.await?;
     let is_first = search.after.is_none();
     let batches =
         services
             .batches
-            .batches_with_table(&visit.caller, &search.filter, is_first, PAGE_SIZE);
+            .batches_with_table(&visit.caller, &search.filter, is_first, PAGE_ROWS);
     let batches = batches.await?.batches;
     Ok(html! {
         (statements(&page.statements))

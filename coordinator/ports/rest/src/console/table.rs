@@ -7,10 +7,11 @@ use libra_service::{ObjectRights, StatementFilter};
 use libra_storage::history::TableUser;
 use maud::{Markup, html};
 
+use super::listing::{Listing, PAGE_ROWS};
 use super::page::Visit;
 use super::parts::{facts, head, time};
 use super::query::{of_form, statements_with};
-use super::rights::{PAGE_ROWS, grants, new_grant, pages, path_with, table_path, unless_enforced};
+use super::rights::{grants, new_grant, path_with, table_path, unless_enforced};
 use crate::problem::Problem;
 
 const BATCH_ROWS: usize = 10;
@@ -19,7 +20,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(&uri, &["name", "user", "page"]);
     let [name, user] =
         ["name", "user"].map(|it| query.parsed::<String>(it, "a name").unwrap_or_default());
-    let page = query.number("page", &(1..=1_000_000), 1) as usize;
+    let listing = Listing::of(&mut query);
     query.finish()?;
     let name = match name.trim() {
         name if name.is_empty() || name.contains(['.', ' ']) => name.to_owned(),
@@ -46,7 +47,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         h1 data-final { (name) }
         (unless_enforced(&visit))
         (owners(&rights))
-        (readers(&rights, &uri, user.trim(), page))
+        (readers(&rights, &uri, user.trim(), &listing))
         (grants_on(&rights, visit.is_admin()))
         @if let Some(users) = users { (history(&name, &users, caller.may_observe().is_ok())) }
         @if !batches.is_empty() { section { h2 { "The latest batches that have used it" } (super::batches::table(&batches)) } }
@@ -83,7 +84,7 @@ fn owners(rights: &ObjectRights) -> Markup {
 }
 
 /// `user` is a part of the names to show.
-fn readers(rights: &ObjectRights, uri: &Uri, user: &str, page: usize) -> Markup {
+fn readers(rights: &ObjectRights, uri: &Uri, user: &str, listing: &Listing) -> Markup {
     let matching: Vec<_> = rights
         .readers
         .iter()
@@ -104,13 +105,13 @@ fn readers(rights: &ObjectRights, uri: &Uri, user: &str, page: usize) -> Markup 
             } @else {
                 table.stacked {
                     (head(&[("User", ""), ("Why", "")]))
-                    tbody { @for (name, reasons) in matching.iter().skip((page - 1) * PAGE_ROWS).take(PAGE_ROWS) { tr {
+                    tbody { @for (name, reasons) in listing.rows(&matching) { tr {
                         td data-label="User" { (name) }
                         td data-label="Why" { div { @for reason in reasons { div { (reason.text) } } } }
                     } } }
                 }
             }
-            (pages(uri, page, matching.len()))
+            (listing.links(uri, "users", matching.len()))
             @if rights.is_complete {
                 p.muted { "Others can get its rows through a view, or if they were granted CODE, or PATH on its files." }
             }
