@@ -14,7 +14,7 @@ use maud::{Markup, html};
 use uuid::Uuid;
 
 use super::page::Visit;
-use super::parts::{excerpt, state, time};
+use super::parts::{excerpt, job_link, state, time};
 use super::query::of_form;
 use crate::Api;
 use crate::problem::Problem;
@@ -182,7 +182,7 @@ async fn history(visit: &Visit) -> Result<Markup, ServiceError> {
                     a href={ "/sql?job=" (statement.job()) } { code { (excerpt(&secrets::redact(&statement.record.code))) } }
                     span.muted {
                         (state(statement.record.state().label())) " " (time(statement.record.submitted_at_ms)) " "
-                        a href={ "/statements/" (statement.job()) } { (statement.job()) }
+                        (job_link(statement.job()))
                     }
                 }
             }

@@ -9,10 +9,10 @@ use serde::Deserialize;
 
 use super::listing::Listing;
 use super::page::{Visit, redirect_to};
-use super::parts::{facts, head};
-use super::query::of_form;
+use super::parts::{facts, head, hidden};
+use super::query::{of_form, path_with};
 use super::users::{
-    authentication_note, encoded, group_link, group_path, last_seen, links, outcome, user_link,
+    authentication_note, group_link, group_path, last_seen, links, outcome, user_link,
 };
 use crate::problem::Problem;
 
@@ -101,7 +101,7 @@ fn pools(group: &Group) -> Markup {
 }
 
 fn grants(group: &Group) -> Markup {
-    html! { a href={ "/rights?to=group:" (encoded(&group.name)) } { (group.grants) " grant" @if group.grants != 1 { "s" } } }
+    html! { a href=(path_with("/rights", "to", &format!("group:{}", group.name))) { (group.grants) " grant" @if group.grants != 1 { "s" } } }
 }
 
 fn one(visit: &Visit, listing: &Listing, group: &Group) -> Markup {
@@ -131,9 +131,9 @@ fn member_table(visit: &Visit, group: &str, members: &[Member<'_>]) -> Markup {
                         @if let Some(external) = external { (last_seen(&external.source, external.seen_at_ms)) } @else { "Libra " }
                         @if external.is_none() && visit.is_admin() {
                             form.inline method="post" action=(group_path(group)) {
-                                input type="hidden" name="group" value=(group);
-                                input type="hidden" name="users" value=(user);
-                                input type="hidden" name="leaves" value="true";
+                                (hidden("group", group))
+                                (hidden("users", user))
+                                (hidden("leaves", "true"))
                                 button aria-label={ "Remove " (user) } { "Remove" }
                             }
                         }
@@ -150,7 +150,7 @@ fn add_form(group: Option<&str>) -> Markup {
             h2 { "Add members" }
             p.muted { "It counts for their next statement, with the tokens that they have." }
             form.fields #fields-of-add-members method="post" action=(group.map_or("/groups".to_owned(), group_path)) autocomplete="off" {
-                @if let Some(group) = group { input type="hidden" name="group" value=(group); } @else {
+                @if let Some(group) = group { (hidden("group", group)) } @else {
                     label { "Group" input name="group" required maxlength="256" placeholder="a new or an existing one"; }
                 }
                 label { "Users" input name="users" required placeholder="names with commas"; }

@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 
 use super::page::{Visit, redirect_to};
-use super::parts;
+use super::parts::{head, hidden, job_link, state, time};
 use crate::problem::Problem;
 
 pub(super) fn section(visit: &Visit, title: &str, locks: &[TableLock]) -> Markup {
@@ -17,7 +17,7 @@ pub(super) fn section(visit: &Visit, title: &str, locks: &[TableLock]) -> Markup
             h2 { (title) }
             @if locks.is_empty() { p.muted { "Nobody holds a lock." } } @else {
                 table.stacked {
-                    (parts::head(&[("Table or folder", ""), ("State", ""), ("Since", ""), ("Statement", ""), ("Owner", "")]))
+                    (head(&[("Table or folder", ""), ("State", ""), ("Since", ""), ("Statement", ""), ("Owner", "")]))
                     tbody { @for lock in locks { (row(lock, visit.is_admin())) } }
                 }
             }
@@ -26,7 +26,7 @@ pub(super) fn section(visit: &Visit, title: &str, locks: &[TableLock]) -> Markup
 }
 
 fn row(lock: &TableLock, may_release: bool) -> Markup {
-    let state = match lock.state() {
+    let label = match lock.state() {
         _ if lock.is_stuck() => "stuck",
         LockState::Waiting | LockState::Unspecified => "waiting",
         LockState::Held => "held",
@@ -35,9 +35,9 @@ fn row(lock: &TableLock, may_release: bool) -> Markup {
     html! {
         tr {
             td.text { (lock.name) }
-            td { (parts::state(state)) }
-            td { (parts::time(lock.requested_at_ms)) }
-            td { @if !lock.job_id.is_empty() { a href={ "/statements/" (lock.job_id) } { (lock.job_id) } } }
+            td { (state(label)) }
+            td { (time(lock.requested_at_ms)) }
+            td { @if !lock.job_id.is_empty() { (job_link(&lock.job_id)) } }
             td {
                 (lock.owner) @if lock.owner_is_silent { b { " does not answer" } }
                 @if !lock.owner_location.is_empty() { div.muted { (lock.owner_location) } }
@@ -54,7 +54,7 @@ fn release_button(owner: &str) -> Markup {
     );
     html! {
         form.inline method="post" action="/locks/release" {
-            input type="hidden" name="owner" value=(owner);
+            (hidden("owner", owner))
             button.danger data-confirm=(question) { "Release" }
         }
     }

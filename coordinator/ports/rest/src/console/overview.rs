@@ -5,12 +5,13 @@ use std::time::Duration;
 use axum::response::Response;
 use libra_api::{Batch, Node};
 use libra_doctor::Check;
-use libra_proto::admin::{NodeRole, NodeState, Totals};
+use libra_proto::admin::{NodeState, Totals};
 use libra_proto::registry::StatementState;
 use libra_service::{Checkup, Overview, Role, ServiceError, StatementFilter, StatementSnapshot};
 use maud::{Markup, html};
 
 use super::page::Visit;
+use super::parts::word;
 use super::{batches, load, parts, pools, servers};
 use crate::problem::Problem;
 use crate::routes::cluster::cluster;
@@ -171,30 +172,12 @@ pub(super) fn nodes(nodes: &[Node]) -> Markup {
                     tr id={ "node-" (node.node_id) } {
                         td data-label="Node" { (node.node_id) }
                         td { (node.http) }
-                        td { (role(node.role)) }
-                        td { (parts::state(state(node.state))) }
+                        td { (word(node.role)) }
+                        td { (parts::state(&word(node.state))) }
                         td.number data-label="Sessions" { (node.sessions) }
                     }
                 }
             }
         }
-    }
-}
-
-fn role(role: NodeRole) -> &'static str {
-    match role {
-        NodeRole::Leader => "leader",
-        NodeRole::Follower => "follower",
-        NodeRole::Learner | NodeRole::None | NodeRole::Unspecified => "learner",
-    }
-}
-
-fn state(state: NodeState) -> &'static str {
-    match state {
-        NodeState::Up => "up",
-        NodeState::Suspect => "suspect",
-        NodeState::Down => "down",
-        NodeState::Draining => "draining",
-        NodeState::Unregistered | NodeState::Unspecified => "unknown",
     }
 }

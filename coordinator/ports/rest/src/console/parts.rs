@@ -1,6 +1,7 @@
 //! HTML elements that several pages use.
 
 use std::borrow::Cow;
+use std::fmt::Display;
 
 use chrono::{DateTime, Utc};
 pub(super) use libra_api::readable_duration as duration;
@@ -11,6 +12,8 @@ use libra_proto::secrets;
 use libra_service::clock::now_ms;
 use libra_service::{StatementSnapshot, client_of_statement, without_dbt_comment};
 use maud::{Markup, html};
+use serde::Serialize;
+use serde_json::json;
 
 use super::query::statements_with;
 
@@ -55,6 +58,21 @@ pub(super) fn times(record: &StatementRecord) -> (u64, u64) {
         start_ms.saturating_sub(record.submitted_at_ms),
         end_ms.saturating_sub(start_ms),
     )
+}
+
+/// A hidden field of a form.
+pub(super) fn hidden(name: &str, value: impl Display) -> Markup {
+    html! { input type="hidden" name=(name) value=(value); }
+}
+
+/// A link to the page of a statement.
+pub(super) fn job_link(job: impl Display) -> Markup {
+    html! { a href={ "/statements/" (job) } { (job) } }
+}
+
+/// The word that the API has for the value of an enum.
+pub(super) fn word(value: impl Serialize) -> String {
+    json!(value).as_str().unwrap_or("unknown").to_owned()
 }
 
 /// A state, as a coloured word.
@@ -167,7 +185,7 @@ fn row(statement: &StatementSnapshot) -> Markup {
         .filter(|it| record.state() == StatementState::Running && it.total_tasks > 0);
     html! {
         tr id=(job) {
-            td.short { a href={ "/statements/" (job) } { (job) } " " small { (time(record.submitted_at_ms)) } }
+            td.short { (job_link(job)) " " small { (time(record.submitted_at_ms)) } }
             td.short { (state(record.state().label())) }
             td { (record.user) " " small { (client_of_statement(record)) } }
             td.short data-label="Pool" { (record.pool) }

@@ -7,7 +7,7 @@ use libra_service::ErrorCode;
 use maud::{Markup, html};
 
 use super::page::Visit;
-use super::parts::{bar, duration, head, percent};
+use super::parts::{bar, duration, head, job_link, percent};
 use crate::extract::StatementPath;
 use crate::problem::Problem;
 
@@ -49,7 +49,7 @@ fn address(job: JobId) -> String {
 }
 
 fn title(job: JobId) -> Markup {
-    html! { h2 { "Why is " a href={ "/statements/" (job) } { (job) } " slow?" } }
+    html! { h2 { "Why is " (job_link(job)) " slow?" } }
 }
 
 fn explanation(job: JobId, profile: &Profile) -> Markup {

@@ -24,9 +24,11 @@ pub(super) fn with_parameters(uri: &Uri, changes: &[(&str, &str)]) -> String {
 
 /// Returns the path of the page that lists the statements that meet the given condition.
 pub(super) fn statements_with(condition: &str, value: &str) -> String {
-    let mut query = form_urlencoded::Serializer::new(String::new());
-    format!(
-        "/statements?{}",
-        query.append_pair(condition, value).finish()
-    )
+    path_with("/statements", condition, value)
+}
+
+/// A path with one query parameter.
+pub(super) fn path_with(path: &str, parameter: &str, value: &str) -> String {
+    let value: String = form_urlencoded::byte_serialize(value.as_bytes()).collect();
+    format!("{path}?{parameter}={value}")
 }

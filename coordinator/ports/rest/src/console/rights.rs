@@ -11,8 +11,8 @@ use maud::{Markup, html};
 
 use super::listing::{Listing, PAGE_ROWS};
 use super::page::{Visit, redirect_to};
-use super::parts::{head, time};
-use super::query::{of_form, with_parameters};
+use super::parts::{head, hidden, time};
+use super::query::{of_form, path_with, with_parameters};
 use crate::problem::Problem;
 
 /// Number of missing rights on the page. The latest come first, and the search finds the others.
@@ -21,11 +21,6 @@ const MISSING_ROWS: usize = 10;
 /// The path of the page of a table. `name` is as in SQL after `ON`.
 pub(super) fn table_path(name: &str) -> String {
     path_with("/table", "name", name)
-}
-
-pub(super) fn path_with(path: &str, parameter: &str, value: &str) -> String {
-    let mut query = form_urlencoded::Serializer::new(String::new());
-    format!("{path}?{}", query.append_pair(parameter, value).finish())
 }
 
 pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
@@ -198,11 +193,11 @@ fn grant_button(grants: &[&Grant], back: &str) -> Markup {
 fn hidden_fields(grants: &[&Grant], back: &str) -> Markup {
     html! {
         @for grant in grants {
-            input type="hidden" name="right" value=(grant.right().label());
-            input type="hidden" name="object" value=(grant.object());
-            input type="hidden" name="to" value=(grant.principal());
+            (hidden("right", grant.right().label()))
+            (hidden("object", grant.object()))
+            (hidden("to", grant.principal()))
         }
-        input type="hidden" name="back" value=(back);
+        (hidden("back", back))
     }
 }
 
@@ -223,11 +218,11 @@ pub(super) fn new_grant(object: Option<&Grant>, back: &str) -> Markup {
             div.title { h3 { "New grant" } }
             form.fields #fields-of-new-grant method="post" action="/rights" autocomplete="off" {
                 label { "Right" select name="right" { @for right in rights { option { (right) } } option { (ALL) } } }
-                @if let Some(object) = object { input type="hidden" name="object" value=(object.object()); } @else {
+                @if let Some(object) = object { (hidden("object", object.object())) } @else {
                     label { "On" input name="object" placeholder="schema.table or SCHEMA name"; }
                 }
                 label { "To" input name="to" required placeholder="bob, group:hr or everyone"; }
-                input type="hidden" name="back" value=(back);
+                (hidden("back", back))
                 button.primary { "Grant" }
             }
         }

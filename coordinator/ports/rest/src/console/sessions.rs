@@ -10,7 +10,7 @@ use maud::{Markup, html};
 
 use super::listing::{Listing, PAGE_ROWS};
 use super::page::{Visit, redirect_to};
-use super::parts::{facts, head, state, statements, time};
+use super::parts::{facts, head, state, statements, time, word};
 use super::query::of_form;
 use crate::extract::SessionPath;
 use crate::problem::Problem;
@@ -58,7 +58,7 @@ fn row(session: &Session, client: &str) -> Markup {
     html! {
         tr id={ "session-" (session.session_id) } {
             th scope="row" { a href={ "/sessions/" (session.session_id) } { (session.session_id) } }
-            td { (state(label(session.state))) }
+            td { (state(&word(session.state))) }
             td { (session.user) }
             td.short data-label="Client" { (client) }
             td data-label="Last used" { (time(session.last_activity.millis())) }
@@ -67,18 +67,6 @@ fn row(session: &Session, client: &str) -> Markup {
             td.number data-label="Waiting" { (session.statements.queued) }
             td.number data-label="Statements" { (session.statements.total) }
         }
-    }
-}
-
-fn label(state: SessionState) -> &'static str {
-    match state {
-        SessionState::Starting => "starting",
-        SessionState::Idle => "idle",
-        SessionState::Busy => "busy",
-        SessionState::Closing => "closing",
-        SessionState::Closed => "closed",
-        SessionState::Failed => "failed",
-        SessionState::Unspecified => "unknown",
     }
 }
 
@@ -104,7 +92,7 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
     );
     let content = html! {
         div.title {
-            h1 { (session.session_id) " " (state(label(session.state))) }
+            h1 { (session.session_id) " " (state(&word(session.state))) }
             @if is_live {
                 a.button href={ "/sql?session=" (session.session_id) } { "Open in the editor" }
                 @if session.mode == Mode::Isolated.label() {

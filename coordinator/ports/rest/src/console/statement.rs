@@ -24,7 +24,8 @@ use tokio_util::io::ReaderStream;
 
 use super::page::{Visit, redirect_to};
 use super::parts::{
-    SPARK_BUSY, SPARK_LOST, bar, duration, facts, percent, state, tags, time, times, waiting,
+    SPARK_BUSY, SPARK_LOST, bar, duration, facts, job_link, percent, state, tags, time, times,
+    waiting,
 };
 use super::pools::running_summary;
 use super::profile;
@@ -77,7 +78,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     let question = (!is_own).then(|| format!("Cancel a statement of {}?", record.user));
     let content = html! {
         div.title data-final[statement.has_ended()] {
-            h1 aria-live="polite" { a href={ "/statements/" (statement.job()) } { (statement.job()) } " " (state(record.state().label())) }
+            h1 aria-live="polite" { (job_link(statement.job())) " " (state(record.state().label())) }
             @if may_change && !statement.has_ended() {
                 @if record.cancel_requested_at_ms != 0 { span.muted { "is being cancelled" } } @else {
                     form method="post" action={ "/statements/" (statement.job()) "/cancel" } {
@@ -97,7 +98,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         @if view.reused.is_some() {
             p #reuse {
                 "Spark did not run this query. It got the result of "
-                @if let Some(job) = &view.reused_from { a href={ "/statements/" (job) } { (job) } } @else { "an equal query" }
+                @if let Some(job) = &view.reused_from { (job_link(job)) } @else { "an equal query" }
                 ", because nothing that it reads has changed."
                 @if let Some(usage) = &statement.usage { " That saved " (duration(usage.saved_core_ms)) " of core time." }
             }

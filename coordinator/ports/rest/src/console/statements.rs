@@ -12,7 +12,7 @@ use maud::{Markup, html};
 
 use super::listing::PAGE_ROWS;
 use super::page::Visit;
-use super::parts::{bar, duration, head, percent, statements};
+use super::parts::{bar, duration, head, hidden, percent, statements};
 use super::pools::running_summary;
 use super::query::{of_form, with_parameters};
 use crate::problem::Problem;
@@ -217,7 +217,7 @@ fn form(search: &Search, pools: &[&str], sees_others: bool) -> Markup {
             label { "Longer than (s)" input type="number" min="0" name="longer-than" value=[longer_than]; }
             @if let Some(session) = &filter.session { label { "Session" input name="session" value=(session); } }
             @if let Some((word, _)) = VIEWS.iter().find(|(_, view)| *view == search.view) {
-                input type="hidden" name="show" value=(word);
+                (hidden("show", word))
             }
             button.primary { "Search" }
         }

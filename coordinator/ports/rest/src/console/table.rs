@@ -9,9 +9,9 @@ use maud::{Markup, html};
 
 use super::listing::{Listing, PAGE_ROWS};
 use super::page::Visit;
-use super::parts::{facts, head, time};
-use super::query::{of_form, statements_with};
-use super::rights::{grants, new_grant, path_with, table_path, unless_enforced};
+use super::parts::{facts, head, hidden, time};
+use super::query::{of_form, path_with, statements_with};
+use super::rights::{grants, new_grant, table_path, unless_enforced};
 use crate::problem::Problem;
 
 const BATCH_ROWS: usize = 10;
@@ -95,7 +95,7 @@ fn readers(rights: &ObjectRights, uri: &Uri, user: &str, listing: &Listing) -> M
             @if rights.is_complete {
                 h2 { "Who may read it, and why " span.muted { (rights.readers.len()) } }
                 form.search #find-reader method="get" action="/table" {
-                    input type="hidden" name="name" value=(rights.object.object());
+                    (hidden("name", rights.object.object()))
                     label { "User" input name="user" value=(user); }
                     button { "Search" }
                 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use axum::extract::State;
 use axum::response::Response;
-use chrono::{DateTime, Datelike as _, Days, Months, NaiveDate, Utc};
+use chrono::{Datelike as _, Days, Months, NaiveDate};
 use libra_api::readable_bytes;
 use libra_proto::registry::Usage;
 use libra_service::{DailyUsage, Grouping, ReuseSummary};
@@ -13,7 +13,7 @@ use maud::{Markup, html};
 
 use super::chart::{Chart, Series, Shape, Unit};
 use super::page::Visit;
-use super::parts::{bar, duration, facts, head, percent, utc};
+use super::parts::{bar, duration, facts, head, hidden, percent, utc};
 use super::query::{of_form, statements_with, with_parameters};
 use crate::Api;
 use crate::extract::accept::CSV;
@@ -51,7 +51,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let content = html! {
         h1 { "Usage" }
         form.search method="get" action="/usage" {
-            input type="hidden" name="by" value=(word);
+            (hidden("by", word))
             label { "From (UTC)" input type="date" name="since" value=(since); }
             label { "Before" input type="date" name="until" value=(until); }
             button { "Show" }
@@ -229,9 +229,7 @@ fn periods(today: NaiveDate) -> [(&'static str, String, String); 6] {
 
 /// Formats a time as a day, for a date field. Returns `None` if the time marks an open start or end of a period.
 fn day(ms: u64) -> Option<String> {
-    let ms = i64::try_from(ms).ok().filter(|ms| *ms != 0)?;
-    let time = DateTime::<Utc>::from_timestamp_millis(ms)?;
-    Some(time.date_naive().to_string())
+    (ms != 0 && ms != u64::MAX).then(|| utc(ms).date_naive().to_string())
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::listing::Listing;
 use super::page::{Visit, redirect_to};
-use super::parts::{facts, head, state, time};
+use super::parts::{facts, head, hidden, state, time};
 use super::query::{of_form, statements_with};
 use super::users::{authentication_note, group_link, last_seen, last_use, outcome, user_state};
 use super::{rights, tokens};
@@ -61,7 +61,7 @@ fn summary(user: &User, work: &UserWork) -> Markup {
 
 fn groups(visit: &Visit, user: &User) -> Markup {
     let name = |group: &str| html! { @if visit.role() == Role::User { (group) } @else { (group_link(group)) } };
-    let remove = |group: &str| html! { input type="hidden" name="group" value=(group); button aria-label={ "Remove from " (group) } { "Remove" } };
+    let remove = |group: &str| html! { (hidden("group", group)) button aria-label={ "Remove from " (group) } { "Remove" } };
     let add = html! { label { "Group" input name="group" required maxlength="256"; } button { "Add to group" } };
     html! {
         section #groups {
@@ -107,7 +107,7 @@ fn leaving(visit: &Visit, user: &User) -> Markup {
 fn form(user: &User, change: &str, class: &str, fields: &Markup) -> Markup {
     html! {
         form class=(class) method="post" action={ "/users/" (user.name) } autocomplete="off" {
-            input type="hidden" name="change" value=(change);
+            (hidden("change", change))
             (fields)
         }
     }

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::listing::Listing;
 use super::page::Visit;
 use super::parts::{head, state, time};
-use super::query::of_form;
+use super::query::{of_form, path_with};
 use crate::problem::Problem;
 
 /// A cell of a table has at most this many links.
@@ -68,12 +68,7 @@ pub(super) fn group_link(name: &str) -> Markup {
 }
 
 pub(super) fn group_path(name: &str) -> String {
-    format!("/groups?name={}", encoded(name))
-}
-
-/// A text as the value of a query parameter.
-pub(super) fn encoded(text: &str) -> String {
-    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+    path_with("/groups", "name", name)
 }
 
 /// Links to the first names, and the number of the others.
