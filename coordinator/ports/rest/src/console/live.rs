@@ -48,7 +48,7 @@ pub(super) async fn follow(visit: Visit) -> Result<Response, Problem> {
             ))
         },
     );
-    Ok(unbuffered(Sse::new(events).into_response()))
+    Ok(unbuffered(Sse::new(events)))
 }
 
 /// Returns whether this node accepts requests. Pages of other nodes call this too, hence the CORS header.

@@ -2,17 +2,16 @@
 
 use axum::extract::Request;
 use axum::response::Response;
-use http::{Method, header};
+use http::Method;
 use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_service::ErrorCode;
 use maud::html;
 
 use super::overview::nodes;
-use super::page::public_page;
+use super::page::error_page;
 use super::problems::is_page;
 use crate::Api;
 use crate::layers::authenticate::RequestCredentials;
-use crate::layers::problems::KeepBody;
 use crate::problem::Problem;
 use crate::routes::cluster::cluster;
 
@@ -48,13 +47,5 @@ pub(crate) async fn explain_outage<F: Future<Output = Response>>(
         }
         section { h2 { "Libra's nodes, as this node sees them" } (nodes(&cluster(status).nodes)) }
     };
-    let mut page = public_page(response.status(), "No leader", &checkup, &content);
-    if let Some(seconds) = response.headers().get(header::RETRY_AFTER) {
-        page.headers_mut()
-            .insert(header::RETRY_AFTER, seconds.clone());
-    }
-    // The outer layers read these extensions for metrics.
-    *page.extensions_mut() = response.into_parts().0.extensions;
-    page.extensions_mut().insert(KeepBody);
-    page
+    error_page(response, "No leader", &checkup, &content)
 }

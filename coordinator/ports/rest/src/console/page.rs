@@ -1,16 +1,19 @@
 //! The common parts of all pages: the user, the navigation, and the HTTP headers.
 
+use axum::Extension;
 use axum::extract::FromRequestParts;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use http::{HeaderMap, StatusCode, header};
 use libra_service::{Caller, Checkup, Role};
 use maud::{DOCTYPE, Markup, html};
 
 use super::assets::{ICON, SCRIPT, STYLE};
 use super::banner::banner;
 use crate::Api;
+use crate::browser::PAGE_USER;
 use crate::extract::accept::EVENTS;
+use crate::layers::problems::KeepBody;
 use crate::problem::Problem;
 use crate::routes::{AnyHead, Head};
 
@@ -135,9 +138,8 @@ impl Visit {
             }
         };
         respond(
-            StatusCode::OK,
             &nodes,
-            &document(
+            document(
                 title,
                 &nodes,
                 self.caller.user().as_str(),
@@ -149,19 +151,23 @@ impl Visit {
     }
 }
 
-/// A page without navigation, for users who may not be logged in.
-pub(super) fn public_page(
-    status: StatusCode,
+/// Replaces an error response by a page. The page has no navigation, because the user may not be logged in.
+pub(super) fn error_page(
+    error: Response,
     title: &str,
     checkup: &Checkup,
     content: &Markup,
 ) -> Response {
     let frame = html! { a.brand href="/" { "Libra" } nav {} };
-    respond(
-        status,
-        "",
-        &document(title, "", "", &frame, checkup, content),
-    )
+    let mut page = respond("", document(title, "", "", &frame, checkup, content));
+    let (error, _) = error.into_parts();
+    for name in [header::RETRY_AFTER, PAGE_USER] {
+        if let Some(value) = error.headers.get(&name) {
+            page.headers_mut().insert(name, value.clone());
+        }
+    }
+    // The outer layers read the extensions for metrics.
+    (error.status, error.extensions, Extension(KeepBody), page).into_response()
 }
 
 /// Redirects the browser after a change.
@@ -202,24 +208,17 @@ fn document(
     }
 }
 
-fn respond(status: StatusCode, nodes: &str, page: &Markup) -> Response {
+fn respond(nodes: &str, page: Markup) -> Response {
     let policy = format!(
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self' {nodes}; \
          frame-ancestors 'none'; form-action 'self'; base-uri 'none'"
     );
-    let mut response = (status, page.clone()).into_response();
-    let headers = response.headers_mut();
-    let policy = HeaderValue::from_str(&policy);
-    let policy = policy.unwrap_or(HeaderValue::from_static("default-src 'none'"));
-    headers.insert(header::CONTENT_SECURITY_POLICY, policy);
-    let fixed: [(HeaderName, &str); 4] = [
+    let headers = [
+        (header::CONTENT_SECURITY_POLICY, policy.as_str()),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "same-origin"),
         (header::CACHE_CONTROL, "private, no-cache"),
         (header::VARY, "accept"),
     ];
-    for (name, value) in fixed {
-        headers.insert(name, HeaderValue::from_static(value));
-    }
-    response
+    (headers, page).into_response()
 }

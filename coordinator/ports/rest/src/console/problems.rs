@@ -2,12 +2,11 @@
 
 use axum::extract::Request;
 use axum::response::Response;
-use http::{Method, header};
+use http::Method;
 use libra_service::Checkup;
 use maud::html;
 
-use super::page::{accepts, public_page};
-use crate::browser::PAGE_USER;
+use super::page::{accepts, error_page};
 use crate::layers::problems::KeepBody;
 use crate::problem::Problem;
 
@@ -53,14 +52,5 @@ pub(crate) async fn as_pages<F: Future<Output = Response>>(
             p { a href=(back) { "Try again" } " or go to the " a href="/" { "overview" } "." }
         }
     };
-    let mut page = public_page(status, &body.title, &Checkup::default(), &content);
-    for name in [header::RETRY_AFTER, PAGE_USER] {
-        if let Some(value) = response.headers().get(&name) {
-            page.headers_mut().insert(name, value.clone());
-        }
-    }
-    // The outer layers read these extensions for metrics.
-    *page.extensions_mut() = response.into_parts().0.extensions;
-    page.extensions_mut().insert(KeepBody);
-    page
+    error_page(response, &body.title, &Checkup::default(), &content)
 }

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use http::{HeaderValue, header};
+use http::header;
 use libra_api::{Rows, StatementResult};
 use libra_proto::admin::WaitReason;
 use libra_proto::registry::{QueryContext, StatementError, StatementRecord, StatementState};
@@ -46,10 +46,6 @@ const MAX_ROWS: u64 = 10_000;
 /// Number of rows that are rendered at once for a download.
 const DOWNLOAD_PAGE_ROWS: u64 = 10_000;
 const XLSX_TYPE: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
-const AS_STORED: RenderOptions = RenderOptions {
-    bigint_as_string: false,
-    decimal_as_number: false,
-};
 
 pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, Problem> {
     let mut query = visit.head.query(&["rows"]);
@@ -63,7 +59,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     let record = &*secrets::redact_statement(&statement.record);
     let row_options = RowOptions {
         rows,
-        options: AS_STORED,
+        options: RenderOptions::default(),
     };
     let view = statement_with_rows(&visit.api, caller, &statement, row_options).await?;
     let may_change = caller.owns(&record.user);
@@ -433,11 +429,7 @@ pub(super) async fn xlsx(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let caller = head.caller(&api);
-    let opened = api
-        .services()
-        .results
-        .result(&caller, path.job, None)
-        .await?;
+    let opened = result::open(&api, &head, &path).await?;
     let job = opened.job;
     let Some(reader) = opened.reader else {
         let message = format!("{job} has no columns");
@@ -460,7 +452,7 @@ pub(super) async fn xlsx(
         })
         .try_flatten();
     let body = result::download(&api, &caller, job, bytes, Duration::MAX).await?;
-    let response = ([(header::CONTENT_TYPE, XLSX_TYPE)], body).into_response();
+    let response = ([(header::CONTENT_TYPE, XLSX_TYPE)], body);
     Ok(attached(unbuffered(response), job, "xlsx"))
 }
 
@@ -481,11 +473,7 @@ pub(super) async fn json(
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
     let caller = head.caller(&api);
-    let opened = api
-        .services()
-        .results
-        .result(&caller, path.job, None)
-        .await?;
+    let opened = result::open(&api, &head, &path).await?;
     let job = opened.job;
     let body = match &opened.reader {
         None => Body::from(r#"{"schema":[],"rows":[]}"#),
@@ -494,7 +482,7 @@ pub(super) async fn json(
             result::download(&api, &caller, job, parts, Duration::MAX).await?
         }
     };
-    let response = ([(header::CONTENT_TYPE, JSON)], body).into_response();
+    let response = ([(header::CONTENT_TYPE, JSON)], body);
     Ok(attached(unbuffered(response), job, "json"))
 }
 
@@ -511,7 +499,9 @@ fn document(
             let Some(offset) = offset else {
                 return Ok(None);
             };
-            let page = reader.page(offset, DOWNLOAD_PAGE_ROWS, AS_STORED).await?;
+            let page = reader
+                .page(offset, DOWNLOAD_PAGE_ROWS, RenderOptions::default())
+                .await?;
             // Remove the brackets of the page, to join the rows of all pages to one list.
             let rows = page.rows.get().strip_prefix('[');
             let rows = rows.and_then(|rows| rows.strip_suffix(']'));
@@ -522,18 +512,13 @@ fn document(
     pages.chain(stream::iter([Ok(Bytes::from_static(b"]}"))]))
 }
 
-fn attached(mut response: Response, job: JobId, extension: &str) -> Response {
+fn attached(response: Response, job: JobId, extension: &str) -> Response {
     let disposition = format!("attachment; filename=\"{job}.{extension}\"");
-    if let Ok(value) = HeaderValue::from_str(&disposition) {
-        response
-            .headers_mut()
-            .insert(header::CONTENT_DISPOSITION, value);
-    }
-    let sniffing = HeaderValue::from_static("nosniff");
-    response
-        .headers_mut()
-        .insert(header::X_CONTENT_TYPE_OPTIONS, sniffing);
-    response
+    let headers = [
+        (header::CONTENT_DISPOSITION, disposition.as_str()),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    (headers, response).into_response()
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use axum::extract::{Form, Path};
-use axum::response::Response;
-use http::{HeaderValue, header};
+use axum::response::{IntoResponse, Response};
+use http::header;
 use libra_proto::admin::Token;
 use libra_service::{NewToken, READER, Role};
 use maud::{Markup, html};
@@ -143,11 +143,9 @@ pub(super) async fn make(visit: Visit, Form(new): Form<NewTokenForm>) -> Result<
     };
     let services = visit.api.services();
     let (secret, token) = services.users.create_token(&visit.caller, new).await?;
-    let mut response = page(&visit, Some(made(&token, &secret))).await?;
+    let response = page(&visit, Some(made(&token, &secret))).await?;
     // Browsers must not store this page, because it contains the secret.
-    let never = HeaderValue::from_static("no-store");
-    response.headers_mut().insert(header::CACHE_CONTROL, never);
-    Ok(response)
+    Ok(([(header::CACHE_CONTROL, "no-store")], response).into_response())
 }
 
 /// Shows a new token and how to use it. `console.js` keeps this part of the page during a refresh.

@@ -11,6 +11,8 @@ use crate::problem::Problem;
 pub(crate) const CLIENT_SESSION: &str = "x-libra-client-session";
 /// Makes a POST safe to retry.
 pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
+/// Marks the response to a request whose Idempotency-Key was used before.
+pub(crate) const REPLAYED: [(&str, &str); 1] = [("idempotent-replayed", "true")];
 /// The last event that a client has received. The stream resumes after this event.
 pub(crate) const LAST_EVENT_ID: &str = "last-event-id";
 

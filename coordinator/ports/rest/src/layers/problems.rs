@@ -27,7 +27,13 @@ pub(crate) async fn problems<F: Future<Output = Response>>(
         allow_options(&mut response);
     }
     if refused && method == Method::OPTIONS {
-        return answer_options(response);
+        let allow = response.headers_mut().remove(header::ALLOW);
+        return (
+            StatusCode::NO_CONTENT,
+            allow.map(|it| [(header::ALLOW, it)]),
+            (),
+        )
+            .into_response();
     }
     if !response.status().is_client_error() && !response.status().is_server_error() {
         return response;
@@ -66,12 +72,4 @@ fn allow_options(response: &mut Response) {
     if let Ok(value) = HeaderValue::from_str(&methods.join(", ")) {
         response.headers_mut().insert(header::ALLOW, value);
     }
-}
-
-fn answer_options(refused: Response) -> Response {
-    let mut response = StatusCode::NO_CONTENT.into_response();
-    if let Some(allow) = refused.headers().get(header::ALLOW) {
-        response.headers_mut().insert(header::ALLOW, allow.clone());
-    }
-    response
 }

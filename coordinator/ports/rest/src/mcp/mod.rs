@@ -36,7 +36,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::Api;
 use crate::extract::JsonBody;
-use crate::extract::accept::JSON;
+use crate::extract::accept::{EVENTS, JSON};
 use crate::layers::authenticate::RequestCredentials;
 use crate::problem::Problem;
 use crate::routes::unbuffered;
@@ -47,7 +47,6 @@ use oauth::{MCP_PATH, RESOURCE_METADATA_PATH};
 use protocol::{Envelope, Message, Method};
 use tools::{Call, Started, WAIT};
 
-const EVENT_STREAM: &str = "text/event-stream";
 /// Pause before a credential is checked again because no leader was known.
 const RETRY_EVERY: Duration = Duration::from_millis(50);
 
@@ -109,8 +108,7 @@ async fn call_tool(
         ignored = std::mem::take(&mut arguments.ignored);
         call.start(agent, message.tool(), arguments).await
     };
-    let takes_events =
-        protocol::text_of(headers, "accept").is_some_and(|it| it.contains(EVENT_STREAM));
+    let takes_events = protocol::text_of(headers, "accept").is_some_and(|it| it.contains(EVENTS));
     let started = Box::pin(starting).await;
     let answer = match started {
         Ok(Started::Waiting(bookmark, until)) if takes_events => {
@@ -247,11 +245,5 @@ fn events(
         )
     };
     let body = stream::once(ready(Ok(first))).chain(stream::once(last).flatten());
-    unbuffered(
-        (
-            [(header::CONTENT_TYPE, EVENT_STREAM)],
-            Body::from_stream(body),
-        )
-            .into_response(),
-    )
+    unbuffered(([(header::CONTENT_TYPE, EVENTS)], Body::from_stream(body)))
 }

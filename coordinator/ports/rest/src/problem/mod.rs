@@ -5,6 +5,7 @@
 //!
 //! **Invariant:** all errors have this format, including those that axum creates.
 
+use axum::Extension;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
@@ -129,12 +130,13 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.inner.error.code.kind().status)
             .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let mut response = status.into_response();
-        response.headers_mut().extend(self.inner.headers.clone());
-        response
-            .headers_mut()
-            .insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
-        response.extensions_mut().insert(self);
-        response
+        let headers = self.inner.headers.clone();
+        (
+            status,
+            headers,
+            [(header::CONTENT_TYPE, PROBLEM_JSON)],
+            Extension(self),
+        )
+            .into_response()
     }
 }

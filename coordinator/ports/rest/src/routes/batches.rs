@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use http::{HeaderName, HeaderValue, StatusCode, header};
+use http::{StatusCode, header};
 use libra_api::{Batch, BatchList, BatchState, StoredFile, SubmitBatchRequest};
 use libra_proto::types::{PoolName, UserName};
 use libra_service::{
@@ -27,8 +27,7 @@ const MAX_PAGE_SIZE: u64 = 1_000;
 const MAX_WAIT_SECONDS: u32 = 60;
 /// Maximum time until the next part of an upload arrives.
 const NEXT_PART_TIMEOUT: Duration = Duration::from_secs(60);
-const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
-const TEXT_TYPE: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+const TEXT_TYPE: &str = "text/plain; charset=utf-8";
 
 /// Runs a program once, as `spark-submit` does.
 ///
@@ -69,15 +68,14 @@ pub(crate) async fn submit(
         .submit_batch(&caller, submission)
         .await?;
     let location = format!("{PATH}/{}", submitted.batch.batch_id);
-    let mut response = (StatusCode::CREATED, Json(submitted.batch)).into_response();
-    let headers = response.headers_mut();
-    if let Ok(location) = HeaderValue::try_from(location) {
-        headers.insert(header::LOCATION, location);
-    }
-    if submitted.replayed {
-        headers.insert(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"));
-    }
-    Ok(response)
+    let replayed = submitted.replayed.then_some(headers::REPLAYED);
+    Ok((
+        StatusCode::CREATED,
+        [(header::LOCATION, location)],
+        replayed,
+        Json(submitted.batch),
+    )
+        .into_response())
 }
 
 /// Lists batches, newest first.
@@ -191,15 +189,11 @@ pub(crate) async fn log(
     });
     let (content_type, body) = if format == JSON_LINES {
         let lines = json_lines(Box::pin(log));
-        (
-            HeaderValue::from_static(JSON_LINES),
-            Body::from_stream(lines),
-        )
+        (JSON_LINES, Body::from_stream(lines))
     } else {
         (TEXT_TYPE, Body::from_stream(log))
     };
-    let response = ([(header::CONTENT_TYPE, content_type)], body).into_response();
-    Ok(unbuffered(response))
+    Ok(unbuffered(([(header::CONTENT_TYPE, content_type)], body)))
 }
 
 /// Converts a log to JSON lines. A line without an end is sent at the end of the stream.

@@ -87,7 +87,7 @@ pub(crate) async fn get(
         .interval(api.options().keep_alive_interval)
         .text("alive");
     let events = Sse::new(follow(events)).keep_alive(alive);
-    Ok(unbuffered(events.into_response()))
+    Ok(unbuffered(events))
 }
 
 fn last_event_id(headers: &HeaderMap) -> Result<Option<Position>, Problem> {

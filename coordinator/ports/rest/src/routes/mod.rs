@@ -24,9 +24,9 @@ pub(crate) mod users;
 use std::time::Duration;
 
 use axum::extract::FromRequestParts;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
+use http::{HeaderMap, Uri};
 use libra_proto::trace::TraceContext;
 use libra_service::{Caller, ServiceError};
 use tokio::time::Instant;
@@ -46,7 +46,6 @@ const IDEMPOTENCY_KEY_HELP: &str =
 /// Maximum duration of a long poll, from the arrival of the request. Common proxies time out after 50 or 60 s, and then
 /// the client gets an error without a job id. Access to the registry can take some seconds more.
 const MAX_LONG_POLL_WAIT: Duration = Duration::from_secs(43);
-const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// The routes of the API, each with its documentation.
 pub(crate) fn routes() -> OpenApiRouter<Api> {
@@ -201,10 +200,10 @@ impl Head {
 }
 
 /// Tells proxies not to buffer the body. By default, nginx buffers bodies, even on disk.
-pub(crate) fn unbuffered(mut response: Response) -> Response {
-    let headers = response.headers_mut();
-    headers.insert(X_ACCEL_BUFFERING, HeaderValue::from_static("no"));
-    let as_it_is = HeaderValue::from_static("no-cache, no-transform");
-    headers.insert(header::CACHE_CONTROL, as_it_is);
-    response
+pub(crate) fn unbuffered(response: impl IntoResponse) -> Response {
+    let headers = [
+        ("x-accel-buffering", "no"),
+        ("cache-control", "no-cache, no-transform"),
+    ];
+    (headers, response).into_response()
 }

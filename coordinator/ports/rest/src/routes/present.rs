@@ -2,7 +2,6 @@
 
 use libra_api::{Column, Rows, Statement, StatementResult, Usage, WaitingFor};
 use libra_proto::registry::StatementState;
-use libra_proto::types::JobId;
 use libra_service::{Caller, ResultSummary, ServiceError, StatementSnapshot, unreadable};
 use libra_storage::RenderOptions;
 
@@ -142,9 +141,4 @@ pub(crate) fn columns(schema: &[libra_storage::Column]) -> Vec<Column> {
         nullable: column.nullable,
     };
     schema.iter().map(column).collect()
-}
-
-/// The path of a statement.
-pub(crate) fn location(session_id: &str, job: JobId) -> String {
-    format!("/api/v1/sessions/{session_id}/statements/{job}")
 }

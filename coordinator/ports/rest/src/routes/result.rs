@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
-use http::{HeaderValue, header};
+use http::header;
 use libra_api::{ResultPage, Rows};
 use libra_proto::types::JobId;
 use libra_service::{Caller, OpenResult, ServiceError, unreadable};
@@ -24,10 +24,7 @@ use crate::problem::Problem;
 
 /// The response starts after this time at the latest, even without rows, because common proxies would time out soon.
 const FIRST_ROWS_TIMEOUT: Duration = Duration::from_secs(45);
-pub(super) const CSV_TYPE: HeaderValue =
-    HeaderValue::from_static("text/csv; charset=utf-8; header=present");
-const ARROW_TYPE: HeaderValue = HeaderValue::from_static(ARROW);
-const JSON_LINES_TYPE: HeaderValue = HeaderValue::from_static(JSON_LINES);
+pub(super) const CSV_TYPE: &str = "text/csv; charset=utf-8; header=present";
 
 /// Maximum of `offset` and `limit`, which have the type int64 in the OpenAPI document.
 const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
@@ -78,14 +75,36 @@ pub(crate) async fn in_format(
     format: &str,
 ) -> Result<Response, Problem> {
     match format {
-        CSV => lines(api, head, path, LineFormat::Csv, CSV_TYPE).await,
-        JSON_LINES => lines(api, head, path, LineFormat::Json, JSON_LINES_TYPE).await,
-        ARROW => arrow(api, head, path).await,
+        CSV => {
+            rows(
+                api,
+                head,
+                path,
+                DownloadFormat::Lines(LineFormat::Csv),
+                CSV_TYPE,
+            )
+            .await
+        }
+        JSON_LINES => {
+            rows(
+                api,
+                head,
+                path,
+                DownloadFormat::Lines(LineFormat::Json),
+                JSON_LINES,
+            )
+            .await
+        }
+        ARROW => rows(api, head, path, DownloadFormat::Arrow, ARROW).await,
         _ => json(api, head, path).await,
     }
 }
 
-async fn open(api: &Api, head: &Head, path: &StatementPath) -> Result<OpenResult, ServiceError> {
+pub(crate) async fn open(
+    api: &Api,
+    head: &Head,
+    path: &StatementPath,
+) -> Result<OpenResult, ServiceError> {
     let caller = head.caller(api);
     let session = path.session.as_ref();
     api.services()
@@ -129,14 +148,18 @@ async fn json(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, 
     Ok(Json(page).into_response())
 }
 
-async fn lines(
+/// Streams the rows. With `follow`, those of a running statement are sent as they arrive.
+async fn rows(
     api: &Api,
     head: &Head,
     path: &StatementPath,
-    format: LineFormat,
-    content_type: HeaderValue,
+    format: DownloadFormat,
+    content_type: &str,
 ) -> Result<Response, Problem> {
-    let mut query = head.query(&["offset", "limit", "follow"]);
+    let mut query = match format {
+        DownloadFormat::Lines(_) => head.query(&["offset", "limit", "follow"]),
+        DownloadFormat::Arrow => head.query(&["follow"]),
+    };
     let follows = query.flag("follow");
     let offset = query.number("offset", &(0..=MAX_ROWS), 0);
     let limit = query.number_opt("limit", &(1..=MAX_ROWS));
@@ -144,74 +167,43 @@ async fn lines(
         query.refuse("follow", "no `offset` and no `limit` beside it");
     }
     query.finish()?;
+    let (caller, job) = (head.caller(api), path.job);
+    let content_type = [(header::CONTENT_TYPE, content_type)];
     if follows {
-        return follow(api, head, path, DownloadFormat::Lines(format), content_type).await;
+        let rows = api
+            .services()
+            .results
+            .follow(&caller, job, path.session.as_ref(), format)
+            .await?;
+        let body = download(api, &caller, job, rows, FIRST_ROWS_TIMEOUT).await?;
+        return Ok(unbuffered((content_type, body)));
     }
     let opened = open(api, head, path).await?;
-    let job = opened.job;
-    let body = match &opened.reader {
-        None => Body::empty(),
-        Some(reader) => {
-            let rows = reader.lines(format, offset, limit);
+    let reader = opened.reader.as_ref();
+    let body = match (reader, format) {
+        (None, DownloadFormat::Lines(_)) => Body::empty(),
+        (None, DownloadFormat::Arrow) => Body::from(OpenResult::empty_arrow()?),
+        (Some(reader), _) => {
+            let rows = match format {
+                DownloadFormat::Lines(format) => reader.lines(format, offset, limit).boxed(),
+                DownloadFormat::Arrow => reader.arrow_stream().boxed(),
+            };
             let rows = rows.map_err(move |error| unreadable(job, error));
-            download(api, &head.caller(api), job, rows, Duration::MAX).await?
+            download(api, &caller, job, rows, Duration::MAX).await?
         }
     };
-    let answer = ([(header::CONTENT_TYPE, content_type)], body).into_response();
-    Ok(unbuffered(with_row_count(answer, opened.reader.as_ref())))
-}
-
-async fn arrow(api: &Api, head: &Head, path: &StatementPath) -> Result<Response, Problem> {
-    let mut query = head.query(&["follow"]);
-    let follows = query.flag("follow");
-    query.finish()?;
-    if follows {
-        return follow(api, head, path, DownloadFormat::Arrow, ARROW_TYPE).await;
-    }
-    let opened = open(api, head, path).await?;
-    let job = opened.job;
-    let body = match &opened.reader {
-        None => Body::from(OpenResult::empty_arrow()?),
-        Some(reader) => {
-            let rows = reader.arrow_stream();
-            let rows = rows.map_err(move |error| unreadable(job, error));
-            download(api, &head.caller(api), job, rows, Duration::MAX).await?
-        }
-    };
-    let answer = ([(header::CONTENT_TYPE, ARROW_TYPE)], body).into_response();
-    Ok(unbuffered(with_row_count(answer, opened.reader.as_ref())))
-}
-
-/// Sends the rows of a running statement as they arrive.
-async fn follow(
-    api: &Api,
-    head: &Head,
-    path: &StatementPath,
-    format: DownloadFormat,
-    content_type: HeaderValue,
-) -> Result<Response, Problem> {
-    let (caller, session) = (head.caller(api), path.session.as_ref());
-    let rows = api
-        .services()
-        .results
-        .follow(&caller, path.job, session, format)
-        .await?;
-    let body = download(api, &caller, path.job, rows, FIRST_ROWS_TIMEOUT).await?;
-    Ok(unbuffered(
-        ([(header::CONTENT_TYPE, content_type)], body).into_response(),
-    ))
-}
-
-/// Adds headers that say how many rows the result has, and whether it is truncated. Formats that cannot contain this
-/// information need these headers.
-fn with_row_count(mut response: Response, reader: Option<&ResultReader>) -> Response {
-    let rows = reader.map_or(0, ResultReader::row_count);
-    let truncated = reader.is_some_and(ResultReader::is_truncated);
-    let headers = response.headers_mut();
-    headers.insert("libra-row-count", HeaderValue::from(rows));
-    let truncated = HeaderValue::from_static(if truncated { "true" } else { "false" });
-    headers.insert("libra-truncated", truncated);
-    response
+    // These formats have no place for the size of the result.
+    let size = [
+        (
+            "libra-row-count",
+            reader.map_or(0, ResultReader::row_count).to_string(),
+        ),
+        (
+            "libra-truncated",
+            reader.is_some_and(ResultReader::is_truncated).to_string(),
+        ),
+    ];
+    Ok(unbuffered((content_type, size, body)))
 }
 
 /// Creates a response body from a stream. First waits up to `max_wait` for the first chunk. Most errors occur before

@@ -7,11 +7,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
-use http::{HeaderName, HeaderValue, StatusCode, header};
+use http::{StatusCode, header};
 use libra_api::{Statement, StatementList, SubmitRequest, Timestamp};
-use libra_proto::types::{JobId, SessionId, UserName};
+use libra_proto::types::{SessionId, UserName};
 use libra_service::{
-    Caller, Client, ServiceError, StatementFilter, StatementPage, Submission, Submitted, body_hash,
+    Caller, Client, ServiceError, StatementFilter, StatementPage, Submission, body_hash,
 };
 use libra_storage::history::CONDITIONS;
 use tokio::time::Instant;
@@ -29,9 +29,6 @@ const MAX_PAGE_SIZE: u64 = 1_000;
 const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_WAIT_SECONDS: u32 = 60;
 const DEFAULT_WAIT: Duration = Duration::from_secs(10);
-const LIBRA_SESSION_RESET: HeaderName = HeaderName::from_static("libra-session-reset");
-const LIBRA_SESSION_MOVED: HeaderName = HeaderName::from_static("libra-session-moved");
-const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 
 /// Runs a statement.
 ///
@@ -95,8 +92,19 @@ pub(crate) async fn submit(
     } else {
         StatusCode::ACCEPTED
     };
-    let response = (status, Json(view)).into_response();
-    Ok(with_headers(response, &caller, &submitted))
+    let location = format!(
+        "/api/v1/sessions/{}/statements/{}",
+        view.session_id,
+        snapshot.job()
+    );
+    let time = |name, at_ms| Timestamp::if_set(at_ms).map(|at| [(name, at.to_string())]);
+    let headers = (
+        [(header::LOCATION, location)],
+        time("libra-session-reset", submitted.session_reset_ms),
+        time("libra-session-moved", submitted.session_moved_ms),
+        submitted.replayed.then_some(headers::REPLAYED),
+    );
+    Ok((status, headers, Json(view)).into_response())
 }
 
 fn submission(
@@ -124,32 +132,6 @@ fn submission(
         trace_context: head.trace(),
     };
     Ok((user, submission))
-}
-
-fn with_headers(mut response: Response, caller: &Caller, submitted: &Submitted) -> Response {
-    let record = &submitted.statement.record;
-    let session = caller.name_of_session(&record.session_id);
-    let location = present::location(session, JobId(record.job));
-    let times = [
-        (LIBRA_SESSION_RESET, submitted.session_reset_ms),
-        (LIBRA_SESSION_MOVED, submitted.session_moved_ms),
-    ];
-    let headers = response.headers_mut();
-    let mut put = |name, text: &str| {
-        if let Ok(value) = HeaderValue::from_str(text) {
-            headers.insert(name, value);
-        }
-    };
-    put(header::LOCATION, &location);
-    for (name, at_ms) in times {
-        if let Some(at) = Timestamp::if_set(at_ms) {
-            put(name, &at.to_string());
-        }
-    }
-    if submitted.replayed {
-        put(IDEMPOTENT_REPLAYED, "true");
-    }
-    response
 }
 
 /// Lists the statements of a session, newest first, without rows.
