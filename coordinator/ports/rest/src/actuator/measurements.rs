@@ -121,7 +121,7 @@ fn view(family: &MetricFamily) -> MetricView {
         MetricType::COUNTER => vec![measurement("COUNT", sum(|m| m.get_counter().get_value()))],
         MetricType::GAUGE => vec![measurement("VALUE", sum(|m| m.get_gauge().get_value()))],
         MetricType::HISTOGRAM => {
-            let samples = sum(|m| count(m.get_histogram().get_sample_count()));
+            let samples = sum(|m| m.get_histogram().get_sample_count() as f64);
             let time = sum(|m| m.get_histogram().get_sample_sum());
             vec![
                 measurement("COUNT", samples),
@@ -137,11 +137,6 @@ fn view(family: &MetricFamily) -> MetricView {
         measurements,
         available_tags: tags(metrics),
     }
-}
-
-// Counts above 2^53 lose precision, which also happens in most JSON parsers.
-fn count(n: u64) -> f64 {
-    n as f64
 }
 
 fn tags(metrics: &[Metric]) -> Vec<TagView> {

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
-use http::{HeaderName, StatusCode, header};
+use http::{StatusCode, header};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::problem::Problem;
@@ -66,7 +66,7 @@ pub(super) async fn get(Path(file): Path<String>) -> Result<Response, Problem> {
     } else {
         "no-store"
     };
-    let headers: [(HeaderName, &str); 3] = [
+    let headers = [
         (header::CONTENT_TYPE, asset.media_type),
         (header::CACHE_CONTROL, caching),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

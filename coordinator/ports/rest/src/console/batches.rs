@@ -3,9 +3,9 @@
 use axum::response::Response;
 use libra_api::{Batch, BatchState};
 use libra_proto::registry::Usage;
-use libra_proto::types::{BatchId, PoolName, UserName};
+use libra_proto::types::BatchId;
+use libra_service::Role;
 use libra_service::clock::now_ms;
-use libra_service::{BatchFilter, Role};
 use maud::{Markup, html};
 
 use super::listing::PAGE_ROWS;
@@ -23,16 +23,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     let uri = visit.head.uri();
     let mut query = of_form(uri, &["state", "pool", "user", "after"]);
     let states = BatchState::ALL.map(|state| (state.label(), state));
-    let filter = BatchFilter {
-        state: query.choice("state", &states),
-        pool: query
-            .parsed::<PoolName>("pool", "the name of a pool")
-            .map(String::from),
-        user: query
-            .parsed::<UserName>("user", "the name of a user")
-            .map(String::from),
-        ..BatchFilter::default()
-    };
+    let filter = query.batch_filter();
     let after = query.parsed::<BatchId>("after", "a batch id, `batch-` and a number");
     query.finish()?;
     let services = visit.api.services();

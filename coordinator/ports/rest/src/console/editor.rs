@@ -198,8 +198,8 @@ pub(super) async fn names(
 ) -> Result<Json<Vec<String>>, Problem> {
     let mut query = head.query(&["session", "table", "in"]);
     let session = query.parsed::<SessionId>("session", "a session id");
-    let table = query.parsed::<String>("table", "a table's name");
-    let path = query.parsed::<String>("in", "a JSON list of names");
+    let table = query.text("table");
+    let path = query.text("in");
     query.finish()?;
     let names = match (table, path) {
         (_, Some(path)) => NameQuery::In(serde_json::from_str(&path).unwrap_or_default()),

@@ -25,10 +25,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
 
 async fn page(visit: &Visit, sentences: &[String]) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["name", "search", "page"]);
-    let (name, listing) = (
-        query.parsed::<String>("name", "any text"),
-        Listing::of(&mut query),
-    );
+    let (name, listing) = (query.text("name"), Listing::of(&mut query));
     query.finish()?;
     let groups = visit.api.services().users.groups(&visit.caller).await?;
     let title = name

@@ -20,7 +20,7 @@ pub(super) struct Listing {
 impl Listing {
     /// Reads the parameters `search` and `page`.
     pub(super) fn of(query: &mut Query) -> Self {
-        let search: Option<String> = query.parsed("search", "any text");
+        let search = query.text("search");
         let page = query.number("page", &(1..=1_000_000), 1) - 1;
         Self {
             search: search.unwrap_or_default().trim().to_lowercase(),

@@ -4,7 +4,7 @@ use axum::extract::Form;
 use axum::response::Response;
 use libra_proto::fields::{Field, FieldTable, Kind};
 use libra_proto::registry::PoolRecord;
-use libra_service::{FieldChanges, FieldError, PoolName, PoolSnapshot};
+use libra_service::{FieldChanges, PoolName, PoolSnapshot};
 use maud::{Markup, html};
 
 use super::edited::{edited_fields, original_value};
@@ -125,10 +125,7 @@ pub(super) async fn make(visit: Visit, Form(mut fields): Fields) -> Result<Respo
     let name = fields.iter().position(|(name, _)| name == "name");
     let name = name.map(|at| fields.swap_remove(at).1).unwrap_or_default();
     let (services, caller) = (visit.api.services(), &visit.caller);
-    let refused = |allowed: &str| {
-        let error = FieldError::new("name", name.as_str(), allowed);
-        Problem::invalid(vec![error])
-    };
+    let refused = |allowed: &str| Problem::invalid("name", name.as_str(), allowed);
     let pool = name.trim().parse::<PoolName>();
     let pool = pool.map_err(|error| refused(error.allowed))?;
     let pools = services.pools.pools(caller).await?;

@@ -25,8 +25,7 @@ pub(super) fn table_path(name: &str) -> String {
 
 pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(&uri, &["user", "to", "object", "page"]);
-    let [user, to, object] =
-        ["user", "to", "object"].map(|name| query.parsed::<String>(name, "a text"));
+    let [user, to, object] = ["user", "to", "object"].map(|name| query.text(name));
     let listing = Listing::of(&mut query);
     query.finish()?;
     let part = object.as_ref().map(|it| it.trim().to_lowercase());
@@ -291,7 +290,7 @@ pub(super) async fn of_user(visit: &Visit, user: &str) -> Result<Markup, Problem
 pub(super) async fn show_user(uri: Uri, visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(&uri, &["user", "page"]);
     let user = query
-        .parsed("user", "a name")
+        .text("user")
         .unwrap_or_else(|| visit.caller.user().to_string());
     let listing = Listing::of(&mut query);
     query.finish()?;

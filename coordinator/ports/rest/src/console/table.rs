@@ -18,8 +18,7 @@ const BATCH_ROWS: usize = 10;
 
 pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(&uri, &["name", "user", "page"]);
-    let [name, user] =
-        ["name", "user"].map(|it| query.parsed::<String>(it, "a name").unwrap_or_default());
+    let [name, user] = ["name", "user"].map(|it| query.text(it).unwrap_or_default());
     let listing = Listing::of(&mut query);
     query.finish()?;
     let name = match name.trim() {

@@ -4,11 +4,12 @@ use axum::extract::{FromRequest, Request};
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use libra_service::{Caller, ErrorCode, FieldError, Limit};
+use libra_service::{Caller, ErrorCode, FieldError, Limit, ServiceError, body_hash};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use super::explain::{explain, shown};
+use super::headers::idempotency_key;
 use crate::Api;
 use crate::extract::accept::JSON;
 use crate::problem::Problem;
@@ -24,6 +25,18 @@ pub struct JsonBody<T> {
 /// The body of a request that needs no body. It must be empty or `{}`.
 #[derive(Debug)]
 pub(crate) struct NoBody;
+
+impl<T> JsonBody<T> {
+    /// The request's Idempotency-Key, prefixed with `path`, and the hash of this body. Both are empty without a key.
+    pub(crate) fn idempotency(
+        &self,
+        headers: &HeaderMap,
+        path: &str,
+    ) -> Result<(String, Vec<u8>), Problem> {
+        let with_hash = |key| (format!("{path}\n{key}"), body_hash(&self.parsed));
+        Ok(idempotency_key(headers)?.map(with_hash).unwrap_or_default())
+    }
+}
 
 impl<T: DeserializeOwned> FromRequest<Api> for JsonBody<T> {
     type Rejection = Problem;
@@ -64,8 +77,11 @@ impl FromRequest<Api> for NoBody {
             return Ok(Self);
         }
         let shown = String::from_utf8_lossy(text);
-        let error = FieldError::new("body", shown, "nothing: this request has no body");
-        Err(Problem::invalid(vec![error]))
+        Err(Problem::invalid(
+            "body",
+            shown,
+            "nothing: this request has no body",
+        ))
     }
 }
 
@@ -154,8 +170,7 @@ impl Unescaped {
 /// page can send such a body to any server, while `application/json` needs the server's permission (CORS).
 fn is_untyped_json(headers: &HeaderMap, bytes: &[u8]) -> bool {
     !headers.contains_key(header::CONTENT_TYPE)
-        && !headers.contains_key(header::ORIGIN)
-        && !headers.contains_key("sec-fetch-site")
+        && !crate::browser::has_sent(headers)
         && serde_json::from_slice::<IgnoredAny>(bytes).is_ok()
 }
 
@@ -164,17 +179,17 @@ fn require_json(headers: &HeaderMap, bytes: &[u8]) -> Result<(), Problem> {
     let given = given.map_or("", |v| v.to_str().unwrap_or("?"));
     let essence = given.split(';').next().unwrap_or_default().trim();
     let encoding = headers.get(header::CONTENT_ENCODING);
-    let encoded = encoding.is_some_and(|v| v != "identity");
-    if !encoded && (essence.eq_ignore_ascii_case(JSON) || is_untyped_json(headers, bytes)) {
-        return Ok(());
-    }
-    let (field, value) = if encoded {
-        let value = encoding.and_then(|v| v.to_str().ok()).unwrap_or("?");
-        ("Content-Encoding", value)
-    } else {
-        ("Content-Type", given)
+    let (field, value, right) = match encoding.filter(|v| *v != "identity") {
+        Some(encoding) => (
+            "Content-Encoding",
+            encoding.to_str().unwrap_or("?"),
+            "identity",
+        ),
+        None if essence.eq_ignore_ascii_case(JSON) || is_untyped_json(headers, bytes) => {
+            return Ok(());
+        }
+        None => ("Content-Type", given, JSON),
     };
-    let right = if encoded { "identity" } else { JSON };
     let problem = Problem::new(
         ErrorCode::UnsupportedMediaType,
         format!("`{field}: {value}` is not supported, send `{field}: {right}`"),
@@ -194,19 +209,17 @@ fn require_json(headers: &HeaderMap, bytes: &[u8]) -> Result<(), Problem> {
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<JsonBody<T>, Problem> {
     let parsed: Value = serde_json::from_slice(bytes).map_err(|e| {
         let shown = String::from_utf8_lossy(bytes.get(..200).unwrap_or(bytes));
-        let error = FieldError::new("body", shown, format!("JSON: {e}"));
-        Problem::invalid(vec![error])
+        Problem::invalid("body", shown, format!("JSON: {e}"))
     })?;
     // serde would also accept an array with the fields in order.
     if !parsed.is_object() {
-        let error = FieldError::new("body", shown(Some(&parsed)), "an object");
-        return Err(Problem::invalid(vec![error]));
+        return Err(Problem::invalid("body", shown(Some(&parsed)), "an object"));
     }
     // Parse the text again instead of using `parsed`, to detect duplicate fields.
     let mut reader = serde_json::Deserializer::from_slice(bytes);
     match serde_path_to_error::deserialize(&mut reader) {
         Ok(value) => Ok(JsonBody { value, parsed }),
-        Err(error) => Err(Problem::invalid(vec![explain(&error, &parsed)])),
+        Err(error) => Err(ServiceError::invalid_fields(vec![explain(&error, &parsed)]).into()),
     }
 }
 

@@ -2,7 +2,6 @@
 
 use http::{HeaderMap, header};
 use libra_proto::registry::StatementSource;
-use libra_service::FieldError;
 use uuid::Uuid;
 
 use crate::problem::Problem;
@@ -24,7 +23,7 @@ fn single<'a>(
     name: &str,
     allowed: &str,
 ) -> Result<Option<&'a str>, Problem> {
-    let wrong = |value: String| Problem::invalid(vec![FieldError::new(name, value, allowed)]);
+    let wrong = |value: String| Problem::invalid(name, value, allowed);
     let mut values = headers.get_all(name).iter();
     let Some(first) = values.next() else {
         return Ok(None);
@@ -47,7 +46,7 @@ fn parsed<T>(
     let Some(text) = single(headers, name, allowed)? else {
         return Ok(None);
     };
-    let wrong = || Problem::invalid(vec![FieldError::new(shown, text, allowed)]);
+    let wrong = || Problem::invalid(shown, text, allowed);
     parse(text).map(Some).ok_or_else(wrong)
 }
 

@@ -7,44 +7,36 @@ use http::request::Parts;
 use libra_proto::types::{
     BatchId, FileName, InvalidId, JobId, ServerGroupName, SessionId, UserName,
 };
-use libra_service::{FieldError, PoolName};
+use libra_service::PoolName;
 use serde::de::DeserializeOwned;
 
 use crate::problem::Problem;
 
 /// The session id in a path with `{sessionId}`.
-#[derive(Debug, Clone)]
 pub(crate) struct SessionPath(pub(crate) SessionId);
 
 /// The ids in a path with `{sessionId}/…/{jobId}`, or with `{jobId}` alone.
-#[derive(Debug, Clone)]
 pub(crate) struct StatementPath {
     pub session: Option<SessionId>,
     pub job: JobId,
 }
 
 /// The name of a pool in a path with `{name}`.
-#[derive(Debug, Clone)]
 pub(crate) struct PoolPath(pub(crate) PoolName);
 
 /// The name of a server group in a path with `{name}`.
-#[derive(Debug, Clone)]
 pub(crate) struct ServerGroupPath(pub(crate) ServerGroupName);
 
 /// The id of a batch in a path with `{batchId}`.
-#[derive(Debug, Clone)]
 pub(crate) struct BatchPath(pub(crate) BatchId);
 
 /// The name of an uploaded file in a path with `{name}`.
-#[derive(Debug, Clone)]
 pub(crate) struct FilePath(pub(crate) FileName);
 
 /// The name of a user in a path with `{user}`.
-#[derive(Debug, Clone)]
 pub(crate) struct UserPath(pub(crate) UserName);
 
 /// Parts of a path that the service checks.
-#[derive(Debug, Clone)]
 pub(crate) struct TextPath<T>(pub(crate) T);
 
 impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for TextPath<T> {
@@ -62,12 +54,13 @@ async fn raw<T: DeserializeOwned + Send, S: Send + Sync>(
     let found = Path::<T>::from_request_parts(parts, state).await;
     found.map(|Path(value)| value).map_err(|_| {
         let allowed = "valid percent-encoded UTF-8";
-        Problem::invalid(vec![FieldError::new("path", parts.uri.path(), allowed)])
+        Problem::invalid("path", parts.uri.path(), allowed)
     })
 }
 
-fn id<T: FromStr<Err = InvalidId>>(field: &str, text: &str) -> Result<T, Problem> {
-    let wrong = |e: InvalidId| Problem::invalid(vec![FieldError::new(field, text, e.allowed)]);
+/// Parses an id. The error names `field`.
+pub(crate) fn parse_id<T: FromStr<Err = InvalidId>>(field: &str, text: &str) -> Result<T, Problem> {
+    let wrong = |e: InvalidId| Problem::invalid(field, text, e.allowed);
     text.parse().map_err(wrong)
 }
 
@@ -79,7 +72,7 @@ macro_rules! paths_with_one_id {
 
             async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
                 let text: String = raw(parts, state).await?;
-                id($field, &text).map(Self)
+                parse_id($field, &text).map(Self)
             }
         }
     )*};
@@ -101,8 +94,10 @@ impl<S: Send + Sync> FromRequestParts<S> for StatementPath {
                 .find(|(n, _)| n == name)
                 .map(|(_, v)| v.as_str())
         };
-        let session = text("sessionId").map(|t| id("sessionId", t)).transpose()?;
-        let job = id("jobId", text("jobId").unwrap_or_default())?;
+        let session = text("sessionId")
+            .map(|t| parse_id("sessionId", t))
+            .transpose()?;
+        let job = parse_id("jobId", text("jobId").unwrap_or_default())?;
         Ok(Self { session, job })
     }
 }

@@ -7,8 +7,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use http::Uri;
+use libra_api::BatchState;
 use libra_front::DO_AS;
-use libra_service::{Allowed, FieldError, StatementFilter};
+use libra_proto::types::{PoolName, UserName};
+use libra_service::{Allowed, BatchFilter, FieldError, ServiceError, StatementFilter};
 use libra_storage::history::CONDITIONS;
 
 use crate::problem::Problem;
@@ -150,6 +152,29 @@ impl Query {
         self.read(name, allowed, |text| text.parse().ok())
     }
 
+    /// Reads any text.
+    pub(crate) fn text(&self, name: &str) -> Option<String> {
+        self.get(name).map(str::to_owned)
+    }
+
+    /// Reads the filter for a list of batches.
+    pub(crate) fn batch_filter(&mut self) -> BatchFilter {
+        BatchFilter {
+            state: self.choice("state", &BatchState::ALL.map(|it| (it.label(), it))),
+            pool: self
+                .parsed::<PoolName>("pool", "the name of a pool")
+                .map(String::from),
+            user: self
+                .parsed::<UserName>("user", "the name of a user")
+                .map(String::from),
+            name: None,
+            as_statement: self.text("table").map(|table| StatementFilter {
+                table: Some(table),
+                ..StatementFilter::default()
+            }),
+        }
+    }
+
     /// Reads the filter for a list of statements.
     pub(crate) fn statement_filter(&mut self) -> StatementFilter {
         let mut filter = StatementFilter::default();
@@ -171,11 +196,7 @@ impl Query {
 
     /// Returns the errors of all parameters. Must be called after all parameters were read.
     pub(crate) fn finish(self) -> Result<(), Problem> {
-        if self.errors.is_empty() {
-            Ok(())
-        } else {
-            Err(Problem::invalid(self.errors))
-        }
+        Ok(ServiceError::check_fields(self.errors)?)
     }
 }
 

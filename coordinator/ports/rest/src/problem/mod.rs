@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 
 pub use libra_api::Problem as ProblemBody;
 
-use libra_service::{ErrorCode, FieldError, ServiceError};
+use libra_service::{Allowed, ErrorCode, FieldError, ServiceError};
 
 /// The media type of errors.
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
@@ -55,9 +55,9 @@ impl Problem {
         ServiceError::new(code, detail).into()
     }
 
-    /// 400 with the invalid values.
-    pub fn invalid(errors: Vec<FieldError>) -> Self {
-        ServiceError::invalid_fields(errors).into()
+    /// 400 for one invalid value.
+    pub fn invalid(field: &str, value: impl Into<String>, allowed: impl Into<Allowed>) -> Self {
+        ServiceError::invalid(field, value, allowed).into()
     }
 
     /// The problem for a body that was not complete.

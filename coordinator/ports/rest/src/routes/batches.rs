@@ -8,11 +8,8 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::{StatusCode, header};
-use libra_api::{Batch, BatchList, BatchState, StoredFile, SubmitBatchRequest};
-use libra_proto::types::{PoolName, UserName};
-use libra_service::{
-    BatchFilter, BatchSubmission, LogStream, ServiceError, StatementFilter, body_hash,
-};
+use libra_api::{Batch, BatchList, StoredFile, SubmitBatchRequest};
+use libra_service::{BatchSubmission, LogStream, ServiceError};
 use tokio::time::{Instant, timeout};
 
 use super::{AnyHead, Head, NoQuery, unbuffered};
@@ -54,12 +51,11 @@ pub(crate) async fn submit(
     body: JsonBody<SubmitBatchRequest>,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let key = headers::idempotency_key(head.headers())?;
-    let hash = key.as_ref().map(|_| body_hash(&body.parsed));
+    let (idempotency_key, body_hash) = body.idempotency(head.headers(), PATH)?;
     let submission = BatchSubmission {
         request: body.value,
-        idempotency_key: key.map(|key| format!("{PATH}\n{key}")).unwrap_or_default(),
-        body_hash: hash.unwrap_or_default(),
+        idempotency_key,
+        body_hash,
     };
     let caller = head.caller_from(&api, Instant::now());
     let submitted = api
@@ -93,22 +89,7 @@ pub(crate) async fn submit(
     responses((status = 200, description = "The batches", body = BatchList)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let mut query = head.query(&["state", "pool", "user", "table", "limit", "after"]);
-    let states = BatchState::ALL.map(|state| (state.label(), state));
-    let table = query.parsed("table", "the name of a table");
-    let filter = BatchFilter {
-        state: query.choice("state", &states),
-        pool: query
-            .parsed::<PoolName>("pool", "the name of a pool")
-            .map(String::from),
-        user: query
-            .parsed::<UserName>("user", "the name of a user")
-            .map(String::from),
-        name: None,
-        as_statement: table.map(|table| StatementFilter {
-            table: Some(table),
-            ..StatementFilter::default()
-        }),
-    };
+    let filter = query.batch_filter();
     let after = query.parsed("after", "a batch id, `batch-` and a number");
     let limit = query.number("limit", &(1..=MAX_PAGE_SIZE), 100);
     query.finish()?;

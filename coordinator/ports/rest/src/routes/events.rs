@@ -15,7 +15,7 @@ use futures::{Stream, stream};
 use http::{HeaderMap, StatusCode};
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
-use libra_service::{Caller, FieldError, StatementSnapshot, Waiter};
+use libra_service::{Caller, StatementSnapshot, Waiter};
 use tokio::time::{Instant, timeout_at};
 
 use super::{AnyHead, present, unbuffered};
@@ -97,7 +97,7 @@ fn last_event_id(headers: &HeaderMap) -> Result<Option<Position>, Problem> {
     let text = value.to_str().unwrap_or("?");
     let wrong = |()| {
         let allowed = "the id of an event of this stream";
-        Problem::invalid(vec![FieldError::new("Last-Event-ID", text, allowed)])
+        Problem::invalid("Last-Event-ID", text, allowed)
     };
     text.parse().map(Some).map_err(wrong)
 }

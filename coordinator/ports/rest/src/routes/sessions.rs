@@ -1,7 +1,5 @@
 //! `/sessions`.
 
-use std::str::FromStr;
-
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -12,14 +10,13 @@ use libra_api::{
 };
 use libra_proto::registry::{ServerRecord, ServerState};
 use libra_proto::secrets;
-use libra_proto::types::{InvalidId, JobId, SessionId, UserName};
-use libra_service::{
-    Caller, FieldError, NewSession, SessionFilter, SessionSnapshot, body_hash, losses,
-};
+use libra_proto::types::{JobId, SessionId, UserName};
+use libra_service::{Caller, NewSession, SessionFilter, SessionSnapshot, losses};
 
 use super::{Head, NoQuery};
 use crate::Api;
-use crate::extract::{NoBody, OptionalJsonBody, SessionPath, headers};
+use crate::extract::paths::parse_id;
+use crate::extract::{NoBody, OptionalJsonBody, SessionPath};
 use crate::problem::Problem;
 
 const PATH: &str = "/api/v1/sessions";
@@ -45,18 +42,19 @@ pub(crate) async fn create(
     OptionalJsonBody(body): OptionalJsonBody<CreateSessionRequest>,
 ) -> Result<Response, Problem> {
     head.query(&[]).finish()?;
-    let key = headers::idempotency_key(head.headers())?;
+    let (idempotency_key, body_hash) = body.idempotency(head.headers(), PATH)?;
     let user = user(body.value.user)?;
     let caller = api.services().auth.act_for(head.caller(&api), user).await?;
     let new = NewSession {
-        id: optional::<SessionId>("sessionId", body.value.session_id)?,
+        id: body
+            .value
+            .session_id
+            .map(|it| parse_id("sessionId", &it))
+            .transpose()?,
         conf: body.value.conf.unwrap_or_default(),
         timeout_minutes: body.value.timeout_minutes,
-        body_hash: key
-            .as_ref()
-            .map(|_| body_hash(&body.parsed))
-            .unwrap_or_default(),
-        idempotency_key: key.map(|key| format!("{PATH}\n{key}")).unwrap_or_default(),
+        body_hash,
+        idempotency_key,
     };
     let made = api.services().sessions.create_session(&caller, new).await?;
     let view = view(&caller, &made);
@@ -209,16 +207,7 @@ fn application(record: &ServerRecord) -> Application {
 
 /// The field `user` of a body.
 pub(super) fn user(in_body: Option<String>) -> Result<Option<UserName>, Problem> {
-    optional("user", in_body)
-}
-
-fn optional<T: FromStr<Err = InvalidId>>(
-    field: &str,
-    text: Option<String>,
-) -> Result<Option<T>, Problem> {
-    let Some(text) = text else { return Ok(None) };
-    let wrong = |e: InvalidId| Problem::invalid(vec![FieldError::new(field, &*text, e.allowed)]);
-    text.parse().map(Some).map_err(wrong)
+    in_body.map(|it| parse_id("user", &it)).transpose()
 }
 
 #[cfg(test)]

@@ -10,9 +10,7 @@ use futures::{Stream, stream};
 use http::{StatusCode, header};
 use libra_api::{Statement, StatementList, SubmitRequest, Timestamp};
 use libra_proto::types::{SessionId, UserName};
-use libra_service::{
-    Caller, Client, ServiceError, StatementFilter, StatementPage, Submission, body_hash,
-};
+use libra_service::{Caller, Client, ServiceError, StatementFilter, StatementPage, Submission};
 use libra_storage::history::CONDITIONS;
 use tokio::time::Instant;
 
@@ -112,9 +110,8 @@ fn submission(
     session: SessionId,
     body: JsonBody<SubmitRequest>,
 ) -> Result<(Option<UserName>, Submission), Problem> {
-    let key = headers::idempotency_key(head.headers())?;
-    let hash = key.as_ref().map(|_| body_hash(&body.parsed));
     let path = format!("/api/v1/sessions/{session}/statements");
+    let (idempotency_key, body_hash) = body.idempotency(head.headers(), &path)?;
     let user = super::sessions::user(body.value.user.clone())?;
     let submission = Submission {
         session,
@@ -125,8 +122,8 @@ fn submission(
                 .or(libra_front::wants_reuse(head.headers())?),
             ..body.value
         },
-        idempotency_key: key.map(|key| format!("{path}\n{key}")).unwrap_or_default(),
-        body_hash: hash.unwrap_or_default(),
+        idempotency_key,
+        body_hash,
         source: headers::source(head.headers()),
         client: headers::client_session(head.headers())?.map(Client::Program),
         trace_context: head.trace(),
