@@ -1,6 +1,6 @@
 //! Network addresses of the form `host:port`.
 
-use core::net::SocketAddr;
+use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::fmt;
 use std::str::FromStr;
 
@@ -48,14 +48,14 @@ impl Address {
 
     /// Whether only programs on the same machine can connect to this address.
     pub fn is_loopback(&self) -> bool {
-        let ip = self.host.parse::<core::net::IpAddr>();
+        let ip = self.host.parse::<IpAddr>();
         ip.map_or(self.host == "localhost", |ip| ip.is_loopback())
     }
 
     /// Whether this address stands for all network interfaces of the machine. Clients cannot connect to such an
     /// address.
     pub fn is_any_host(&self) -> bool {
-        let ip = self.host.parse::<core::net::IpAddr>();
+        let ip = self.host.parse::<IpAddr>();
         ip.is_ok_and(|ip| ip.is_unspecified())
     }
 }
@@ -82,7 +82,7 @@ impl FromStr for Address {
         let host = match host.strip_prefix('[') {
             Some(rest) => rest
                 .strip_suffix(']')
-                .filter(|ip| ip.parse::<core::net::Ipv6Addr>().is_ok()),
+                .filter(|ip| ip.parse::<Ipv6Addr>().is_ok()),
             None => Some(host).filter(|host| is_host_name(host)),
         };
         Ok(Self::new(host.ok_or(InvalidAddress)?, port))
@@ -99,6 +99,14 @@ pub fn is_host_name(host: &str) -> bool {
                 .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
     };
     host.len() <= 253 && host.trim_end_matches('.').split('.').all(is_label)
+}
+
+/// The address under which limits count a client. With IPv6, a machine can choose the second half of its address freely.
+pub fn client_network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
+        address => address,
+    }
 }
 
 #[cfg(test)]

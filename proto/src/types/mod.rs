@@ -24,7 +24,7 @@ mod upload;
 mod users;
 mod written;
 
-pub use address::{Address, InvalidAddress, comparable_address, is_host_name};
+pub use address::{Address, InvalidAddress, client_network, comparable_address, is_host_name};
 pub use change::Change;
 pub use demand::{EndpointDemand, EntryState, PoolDemand, QueueEntry, QueueId};
 pub use error_class::ErrorClass;

@@ -7,6 +7,8 @@
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::collections::BTreeMap;
 
+use libra_proto::types::client_network;
+
 /// Maximum number of lines per minute in the audit log for the refused requests of one authenticated user.
 const MAX_LINES_OF_USER: u64 = 200;
 /// Maximum number of lines per minute in the audit log for one address's requests without a valid credential.
@@ -26,12 +28,8 @@ pub(crate) enum Sender {
 
 impl Sender {
     pub(crate) fn new(user: Option<&str>, client: Option<SocketAddr>) -> Self {
-        match (user, client.map(|client| client.ip().to_canonical())) {
+        match (user, client.map(|client| client_network(client.ip()))) {
             (Some(user), _) => Self::User(user.to_owned()),
-            (None, Some(IpAddr::V6(address))) => {
-                let network = address.to_bits() & (u128::MAX << 64);
-                Self::Address(IpAddr::V6(network.into()))
-            }
             (None, address) => Self::Address(address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))),
         }
     }

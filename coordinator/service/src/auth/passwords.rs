@@ -7,13 +7,13 @@
 //! does not make the directory lock the account.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use libra_config::Ldap;
 use libra_identity::ldap::{self, Answer, MAX_ANSWER_AGE};
-use libra_proto::types::UserName;
+use libra_proto::types::{UserName, client_network};
 use ring::hmac;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep_until};
@@ -238,7 +238,7 @@ impl Passwords {
         user: &str,
         address: Option<IpAddr>,
     ) -> Result<Arc<Mutex<Client>>, ServiceError> {
-        let key = (user.to_owned(), address.map(network));
+        let key = (user.to_owned(), address.map(client_network));
         let mut clients = self.clients.lock();
         if clients.len() >= MAX_CLIENTS && !clients.contains_key(&key) {
             let is_logged_in = |it: &Client| {
@@ -252,14 +252,6 @@ impl Passwords {
             }
         }
         Ok(Arc::clone(clients.entry(key).or_default()))
-    }
-}
-
-/// With IPv6, a machine can choose the second half of its address freely.
-fn network(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64)).into(),
-        address => address,
     }
 }
 

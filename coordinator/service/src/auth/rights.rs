@@ -220,9 +220,8 @@ impl RightsService {
             .collect();
         let asked = &asked;
         let reviewed = self.core.view(|registry| {
-            let granted = registry.grants().filter(|record| !record.is_missing);
             let review = Review {
-                granted: granted.filter_map(|it| it.grant.as_ref()).collect(),
+                granted: grants_in_force(registry).collect(),
                 owners: object.map(|_| owners.as_slice()),
                 is_unknown_object: object.is_some_and(|it| !it.exists),
                 principals: &principals,
@@ -459,9 +458,13 @@ impl RightsService {
         if is_allowed {
             return Ok(());
         }
-        if !matches!(mode, RightsMode::Off | RightsMode::Unspecified) {
+        if !matches!(mode, RightsMode::Off | RightsMode::Unspecified)
+            && !self.core.view(|it| it.has_grant_record(&needed))
+        {
             // After an error, the next batch reports it.
-            let _ = self.report_missing(caller, needed).await;
+            let _ = self
+                .propose_grants(caller, vec![needed], GrantChange::Report)
+                .await;
         }
         if let Some(reason) = self
             .core
@@ -482,18 +485,6 @@ impl RightsService {
             ))),
             RightsMode::Report | RightsMode::Off | RightsMode::Unspecified => Ok(()),
         }
-    }
-
-    /// Records a right that somebody lacks.
-    async fn report_missing(&self, caller: &Caller, needed: Grant) -> Result<(), ServiceError> {
-        if self
-            .core
-            .view(|registry| registry.has_grant_record(&needed))
-        {
-            return Ok(());
-        }
-        let reporting = self.propose_grants(caller, vec![needed], GrantChange::Report);
-        reporting.await.map(drop)
     }
 
     /// Whether Spark has to know the latest grants before it runs a plan of this caller.
@@ -557,11 +548,17 @@ fn is_granted(registry: &Registry, index: &GrantIndex<'_>, missing: &GrantRecord
     index.covers(needed, &registry.groups_of(&needed.to))
 }
 
+/// All grants, without the rights that are only recorded as missing.
+pub(crate) fn grants_in_force(registry: &Registry) -> impl Iterator<Item = &Grant> {
+    registry
+        .grants()
+        .filter(|it| !it.is_missing)
+        .filter_map(|it| it.grant.as_ref())
+}
+
 /// The grants that give the caller the right `OWN`.
 fn owned_by<'a>(registry: &'a Registry, caller: &Caller) -> Vec<&'a Grant> {
-    let granted = registry.grants().filter(|record| !record.is_missing);
-    let grants = granted.filter_map(|record| record.grant.as_ref());
-    let owned = grants.filter(|grant| {
+    let owned = grants_in_force(registry).filter(|grant| {
         grant.right() == Right::Own
             && grant.applies_to_user(caller.user().as_str(), caller.groups())
     });
@@ -574,8 +571,8 @@ pub(crate) struct GrantIndex<'a>(HashMap<&'a [String], Vec<&'a Grant>>);
 impl<'a> GrantIndex<'a> {
     pub(crate) fn new(registry: &'a Registry) -> Self {
         let mut by_name: HashMap<_, Vec<_>> = HashMap::new();
-        let granted = registry.grants().filter(|record| !record.is_missing);
-        for grant in granted.filter_map(|record| record.grant.as_ref()) {
+
+        for grant in grants_in_force(registry) {
             // A path has no parts that a search could use.
             let name = if grant.kind() == ObjectKind::Path {
                 &[]

@@ -199,11 +199,6 @@ impl RaftRegistry {
         self.view(stored_settings)
     }
 
-    /// Whether the registry has room for a small result of this size.
-    pub(crate) fn has_room_inline(&self, bytes: u64) -> bool {
-        self.view(|registry| registry.has_room_inline(bytes))
-    }
-
     pub fn pools(&self) -> Vec<PoolRecord> {
         self.view(|registry| registry.pools().cloned().collect())
     }

@@ -28,6 +28,6 @@ impl ReplicaRegistry for RaftRegistry {
     }
 
     fn has_room(&self, bytes: u64) -> bool {
-        self.has_room_inline(bytes)
+        self.view(|registry| registry.has_room_inline(bytes))
     }
 }

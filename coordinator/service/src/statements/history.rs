@@ -50,13 +50,9 @@ impl StatementService {
             (boundary, self.page(registry, newer, limit))
         });
         let search = Search {
-            filter: filter.clone(),
-            owner: caller.sees_only().map(ToString::to_string),
             before: after,
             ended_before: Some(boundary),
-            limit,
-            longest_first: false,
-            now_ms,
+            ..search_of(caller, filter, limit, now_ms)
         };
         Ok(recent.merge(self.search(search).await?, limit))
     }
@@ -82,13 +78,9 @@ impl StatementService {
             (boundary, self.statement_snapshots(registry, &newer))
         });
         let search = Search {
-            filter: filter.clone(),
-            owner: caller.sees_only().map(ToString::to_string),
-            before: None,
             ended_before: Some(boundary),
-            limit,
             longest_first: true,
-            now_ms,
+            ..search_of(caller, filter, limit, now_ms)
         };
         found.extend(self.search(search).await?.statements);
         found.sort_by_key(|it| std::cmp::Reverse((run_time_ms(&it.record, now_ms), it.job())));
@@ -109,8 +101,7 @@ impl StatementService {
 
     /// Searches the history. If a statement that was found is also in the registry, returns the registry's record.
     async fn search(&self, search: Search) -> Result<StatementPage, ServiceError> {
-        let found = self.core.registry.history.search(search).await;
-        let found = found.map_err(unreadable)?;
+        let found = self.core.registry.history.search(search).await?;
         let statements = self.core.view(|registry| {
             let of_registry = |record: StatementRecord| {
                 let kept = registry.statement(JobId(record.job));
@@ -136,21 +127,8 @@ impl StatementService {
         limit: usize,
     ) -> Result<Vec<RunTime>, ServiceError> {
         self.core.catch_up(caller).await?;
-        let search = Search {
-            filter: filter.clone(),
-            owner: caller.sees_only().map(ToString::to_string),
-            before: None,
-            ended_before: None,
-            limit,
-            longest_first: false,
-            now_ms: self.core.now_ms(),
-        };
-        self.core
-            .registry
-            .history
-            .run_times(search)
-            .await
-            .map_err(unreadable)
+        let search = search_of(caller, filter, limit, self.core.now_ms());
+        Ok(self.core.registry.history.run_times(search).await?)
     }
 
     /// Returns who has read and written the table with this full name, the latest use first. A caller who sees only
@@ -163,8 +141,7 @@ impl StatementService {
         caller: &Caller,
         table: &str,
     ) -> Result<Vec<TableUser>, ServiceError> {
-        let users = self.core.registry.history.table_users(table).await;
-        let mut users = users.map_err(unreadable)?;
+        let mut users = self.core.registry.history.table_users(table).await?;
         users.retain(|it| caller.sees(&it.user));
         Ok(users)
     }
@@ -193,12 +170,7 @@ impl StatementService {
             step_ms,
             recent,
         };
-        self.core
-            .registry
-            .history
-            .loads(report)
-            .await
-            .map_err(unreadable)
+        Ok(self.core.registry.history.loads(report).await?)
     }
 
     /// Reads a statement from the history, because the registry no longer has it.
@@ -208,13 +180,7 @@ impl StatementService {
         job: JobId,
         session: Option<&SessionId>,
     ) -> Result<StatementSnapshot, ServiceError> {
-        let found = self
-            .core
-            .registry
-            .history
-            .find(job)
-            .await
-            .map_err(unreadable)?;
+        let found = self.core.registry.history.find(job).await?;
         let found = found.filter(|it| session.is_none_or(|id| is_in_session(it, id)));
         let found = found.ok_or_else(|| ServiceError::unknown_statement(job, session))?;
         caller.shown(past(found))
@@ -308,6 +274,21 @@ fn past(record: StatementRecord) -> StatementSnapshot {
     }
 }
 
-fn unreadable(error: HistoryError) -> ServiceError {
-    ServiceError::internal(error)
+/// A search among the statements that the caller may see, newest first.
+fn search_of(caller: &Caller, filter: &StatementFilter, limit: usize, now_ms: u64) -> Search {
+    Search {
+        filter: filter.clone(),
+        owner: caller.sees_only().map(ToString::to_string),
+        before: None,
+        ended_before: None,
+        limit,
+        longest_first: false,
+        now_ms,
+    }
+}
+
+impl From<HistoryError> for ServiceError {
+    fn from(error: HistoryError) -> Self {
+        Self::internal(error)
+    }
 }

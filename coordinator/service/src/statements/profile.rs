@@ -57,8 +57,7 @@ impl StatementService {
             return Ok(None);
         }
         let job = JobId(statement.job);
-        let found = self.core.registry.history.find(job).await;
-        let found = found.map_err(ServiceError::internal)?;
+        let found = self.core.registry.history.find(job).await?;
         Ok(found.as_ref().and_then(profile_of))
     }
 

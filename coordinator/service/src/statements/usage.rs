@@ -110,10 +110,7 @@ impl StatementService {
             .history
             .daily_core_times(report(caller, by, period_ms), parts)
             .await;
-        Ok(DailyUsage {
-            sums,
-            days: days.map_err(ServiceError::internal)?,
-        })
+        Ok(DailyUsage { sums, days: days? })
     }
 
     async fn sums(
@@ -128,8 +125,7 @@ impl StatementService {
             .registry
             .history
             .usage(report(caller, by, period_ms))
-            .await;
-        let stored = stored.map_err(ServiceError::internal)?;
+            .await?;
         Ok(match by {
             Grouping::Stored(_) => stored
                 .into_iter()

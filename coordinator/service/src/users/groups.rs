@@ -7,6 +7,7 @@ use libra_proto::registry::{ChangeGroup, GroupSource, command};
 use libra_proto::types::sorted_names;
 use libra_raft::registry::Registry;
 
+use crate::auth::rights::grants_in_force;
 use crate::auth::tokens::{name_error, user_name_error};
 use crate::{Caller, ErrorCode, FieldError, Role, ServiceError, UserService};
 
@@ -61,14 +62,8 @@ impl UserService {
 
     fn all_groups(&self, registry: &Registry) -> Groups {
         let mut groups = members(registry);
-        for record in registry.grants().filter(|it| !it.is_missing) {
-            if let Some(name) = record
-                .grant
-                .as_ref()
-                .and_then(|it| it.to.strip_prefix("group "))
-            {
-                groups.entry(name).grants += 1;
-            }
+        for name in grants_in_force(registry).filter_map(|it| it.group()) {
+            groups.entry(name).grants += 1;
         }
         for pool in registry.pools().map(|it| self.pools.with_members(it)) {
             for name in sorted_names(
