@@ -51,8 +51,6 @@ libra:
   session:
     # SHARED: one Spark session for all; ISOLATED: one for each session id.
     mode: SHARED
-    # Whose session `default` is in SHARED mode: shared or per-user; default: per-user if users log in.
-    # default:
     # Maximum number of open sessions in the whole cluster; SHARED mode has limits.client-sessions instead.
     max-sessions: 10
     # Idle time after which a session is closed; 0 = never; the shared session is never closed.
@@ -233,7 +231,7 @@ libra:
     # Share of traces that are kept, 0 to 1; a request's traceparent header overrides it.
     sampling-ratio: 1
 spark:
-  # Spark Connect endpoints, for the first start; later changes: `libra admin endpoints`.
+  # Spark Connect endpoints, for the first start; later changes: `libra admin servers`.
   remote: ["sc://127.0.0.1:15002"]
   config:
     # FAIR or FIFO between pools.
@@ -255,8 +253,6 @@ spark:
     spark-home: /opt/spark
     # Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
     # jar:
-    # Spare servers for ISOLATED sessions, unless spark.server-groups has `default`.
-    standby: 0
     # Settings of all applications, such as {spark.executor.memory: 2g}.
     config: {}
     # The most that one session may ask for, such as {spark.executor.instances: 8}.
@@ -265,5 +261,5 @@ spark:
     refuse: ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]
     # How long an idle application goes on while no coordinator answers.
     outlives-minutes: 5
-  # Spark servers that come and go with the load, such as {bi: {max: 4}}; see docs/server-groups.md.
+  # Where sessions run, such as {default: {sharing: per-user}, bi: {max: 4}}; see docs/server-groups.md.
   server-groups: {}

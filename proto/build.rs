@@ -59,10 +59,12 @@ const IN_REST: &[(&str, &str)] = &[
 const OPTIONAL_IN_REST: &[&str] = &[
     "ExternalMember.seen_at_ms",
     "Group.role",
+    "Server.app_id",
     "Server.location",
     "Server.outdated",
     "Server.reason",
     "Server.since_ms",
+    "Server.ui_url",
     "Server.waits_for",
     "ServerGroupChange.server",
     "User.disabled_at_ms",

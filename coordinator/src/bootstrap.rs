@@ -5,14 +5,13 @@
 
 use libra_actors::ports::{Proposed, RegistryPort};
 use libra_config::cluster_settings::{self, SettingView};
-use libra_config::{Config, Port};
+use libra_config::{Config, Port, server_groups};
 use libra_proto::registry::{
-    CreateSession, EndpointRecord, NodeRecord, PoolRecord, PutEndpoint, PutServerGroup,
-    RegisterNode, Rejection, RejectionCode, RemoveEndpoint, RemoveServerGroup, SeedEndpoints,
-    SeedPools, command,
+    AddServers, CreateSession, NodeRecord, PoolRecord, PutServerGroup, RegisterNode, Rejection,
+    RejectionCode, RemoveServer, RemoveServerGroup, SeedPools, ServerRecord, command,
 };
-use libra_proto::types::UserName;
-use libra_service::{NodeIdentity, RaftRegistry, endpoints_of_file};
+use libra_proto::types::{DEFAULT_GROUP, UserName};
+use libra_service::{NodeIdentity, RaftRegistry, servers_of_file};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use uuid::Uuid;
@@ -61,9 +60,10 @@ pub(crate) async fn register(
     identity: &NodeIdentity,
 ) -> Result<(), BootstrapError> {
     register_node(registry, identity).await?;
-    commit_settings(registry, config).await?;
-    seed_endpoints(registry, config).await?;
+    // No session exists before the settings. So none is created before its group has a sharing level.
     seed_server_groups(registry, config).await?;
+    commit_settings(registry, config).await?;
+    seed_servers(registry, config).await?;
     // A pool must not run on other servers than those that its file names.
     let mut pools = config.pools.clone();
     registry
@@ -90,7 +90,7 @@ pub(crate) async fn ensure_shared_session(
     };
     match registry.propose(command::Kind::CreateSession(create)).await {
         Proposed::Applied(_) => Ok(()),
-        // The session exists already, or `session.default` has just been changed to `per-user`.
+        // The session exists already, or the sharing level has just been changed to `per-user`.
         Proposed::Rejected(rejection)
             if matches!(
                 rejection.code(),
@@ -123,58 +123,73 @@ async fn commit_settings(registry: &RaftRegistry, config: &Config) -> Result<(),
     Ok(())
 }
 
-/// Copies the endpoints from this node's configuration file to the registry, if the registry has none. Otherwise, a
-/// node without peers adds and removes endpoints to match its file, but keeps endpoints that an operator has added with
-/// a command. A node with peers only warns about endpoints that the registry lacks.
-async fn seed_endpoints(registry: &RaftRegistry, config: &Config) -> Result<(), BootstrapError> {
-    let own = endpoints_of_file(config);
-    if registry.endpoints().is_empty() {
-        let endpoints = own.clone();
-        let seed = command::Kind::SeedEndpoints(SeedEndpoints { endpoints });
-        propose(registry, "seeding the endpoints", seed).await?;
+/// Copies the addresses in this node's file to the groups that have none. A node without peers also adds and removes
+/// servers to match its file, but keeps those that a command has added. A node with peers only warns of missing ones.
+async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), BootstrapError> {
+    let mut own = servers_of_file(config);
+    own.retain(|server| {
+        server.group() == DEFAULT_GROUP || registry.view(|it| it.has_addresses(server.group()))
+    });
+    let has_peers = !config.cluster.peers.is_empty();
+    let add = command::Kind::AddServers(AddServers {
+        servers: own.clone(),
+        is_seed: has_peers,
+    });
+    let is_missing = |server: &ServerRecord| {
+        registry.view(|it| {
+            it.server(&server.id)
+                .is_none_or(|it| it.group() != server.group())
+        })
+    };
+    if own.iter().any(is_missing) {
+        propose(registry, "adding the servers", add.clone()).await?;
     }
-    let known = registry.endpoints();
-    let contains = |all: &[EndpointRecord], name: &str| all.iter().any(|it| it.name == name);
-    let missing = own.iter().filter(|it| !contains(&known, &it.name));
-    if !config.cluster.peers.is_empty() {
-        let is_in_file = config.given.contains("spark.remote");
-        for EndpointRecord { name, .. } in missing.filter(|_| is_in_file) {
-            tracing::warn!(
-                "{name} is in this node's file, but not among the cluster's endpoints; to add it: \
-                 libra admin endpoints add {name}"
-            );
+    let mut dropped: Vec<_> = registry.view(|it| it.fixed_servers().cloned().collect());
+    dropped.retain(|known| {
+        !has_peers
+            && known.from_file
+            && !own
+                .iter()
+                .any(|it| it.id == known.id && it.group() == known.group())
+    });
+    for ServerRecord { id, .. } in dropped {
+        let remove = RemoveServer {
+            id: id.clone(),
+            force: true,
+        };
+        match registry.propose(command::Kind::RemoveServer(remove)).await {
+            Proposed::Rejected(_) => {
+                tracing::warn!("{id} stays in its server group, which has no other server")
+            }
+            other => into_result("removing a server", other)?,
         }
-        return Ok(());
+        // The file may have it in another group now.
+        propose(registry, "adding the servers", add.clone()).await?;
     }
-    for endpoint in missing {
-        let put = command::Kind::PutEndpoint(PutEndpoint {
-            endpoint: Some(endpoint.clone()),
-            ..PutEndpoint::default()
-        });
-        propose(registry, "adding an endpoint", put).await?;
-    }
-    for EndpointRecord { name, .. } in known.iter().filter(|it| it.from_file) {
-        if !contains(&own, name) {
-            let (name, force) = (name.clone(), true);
-            let remove = command::Kind::RemoveEndpoint(RemoveEndpoint { name, force });
-            propose(registry, "removing an endpoint", remove).await?;
+    for server in own.iter().filter(|it| is_missing(it)) {
+        let (id, group) = (&server.id, server.group());
+        if group != DEFAULT_GROUP || config.given.contains("spark.remote") {
+            tracing::warn!(
+                "{id} is in this node's file, but not among the cluster's endpoints; to add it: \
+                 libra admin servers add {id} --server-group {group}"
+            );
         }
     }
     Ok(())
 }
 
 /// Adds the server groups of this node's file that the registry lacks. A node without peers also updates and removes
-/// those that no command has changed.
+/// those that no command has changed, and updates those of another session mode.
 async fn seed_server_groups(
     registry: &RaftRegistry,
     config: &Config,
 ) -> Result<(), BootstrapError> {
+    let own = server_groups::of_file(config, registry.view(|it| it.sharing(DEFAULT_GROUP)));
     let dropped: Vec<String> = registry.view(|registry| {
         let groups = registry
             .server_group_names()
             .filter_map(|it| registry.server_group(it));
-        let dropped =
-            groups.filter(|it| it.from_file && !config.spark.server_groups.contains_key(&it.name));
+        let dropped = groups.filter(|it| it.from_file && !own.contains_key(&it.name));
         dropped.map(|it| it.name.clone()).collect()
     });
     for name in dropped
@@ -189,11 +204,18 @@ async fn seed_server_groups(
             other => into_result("removing a server group", other)?,
         }
     }
-    for (name, settings) in &config.spark.server_groups {
+    for (name, settings) in &own {
         let known = registry
             .view(|it| it.server_group(name).cloned())
             .unwrap_or_default();
-        if known.settings.is_none() || known.from_file && config.cluster.peers.is_empty() {
+        let follows_file = known.settings.as_ref().is_none_or(|it| {
+            let has_other_mode = it
+                .sharing()
+                .mode()
+                .is_some_and(|mode| mode != config.session.mode);
+            it != settings && config.cluster.peers.is_empty() && (known.from_file || has_other_mode)
+        });
+        if follows_file {
             let put = PutServerGroup {
                 name: name.clone(),
                 settings: Some(settings.clone()),
@@ -207,6 +229,9 @@ async fn seed_server_groups(
         }
         match registry.view(|it| it.group_settings(name).map(|it| it == settings)) {
             Some(true) => {}
+            // The file says nothing about the group `default`.
+            Some(false)
+                if settings.has_addresses && !config.spark.server_groups.contains_key(name) => {}
             Some(false) => tracing::warn!(
                 "the server group {name} differs from this node's file; the cluster's settings apply. To change them: \
                  libra admin server-groups set {name}"

@@ -29,7 +29,6 @@ VALUES = {
         "libra": {"session": {"mode": "ISOLATED"}},
         "spark": {
             "launch": {
-                "standby": 0,
                 "config": {
                     "spark.driver.memory": "640m",
                     "spark.executor.memory": "640m",

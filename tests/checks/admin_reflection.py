@@ -233,7 +233,7 @@ def pools(node, rest):
 
 def server_groups(node):
     [listed] = node.call("ListServerGroups").server_groups
-    assert listed.name == "default" and listed.servers and not listed.HasField("settings"), listed
+    assert listed.name == "default" and listed.servers and listed.settings.has_addresses, listed
     assert "interactive" in node.call("GetServerGroup", name="default").server_group.pools
     refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetServerGroup", name="bi", settings={"max": "2"})
     assert refused.fields == ["spark.launch.master"], refused.fields
@@ -244,20 +244,20 @@ def server_groups(node):
 
 def endpoints(node):
     name = "sc://127.0.0.1:9"
-    added = node.call("AddEndpoint", connection=f"{name}/;user_id=x", slots=2)
-    assert added.changed and (added.endpoint.name, added.endpoint.slots) == (name, 2), added
-    assert not node.call("AddEndpoint", connection=name).changed
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "AddEndpoint", connection="http://x")
+    added = node.call("AddServer", connection=f"{name}/;user_id=x", slots=2)
+    assert added.changed and (added.server.id, added.server.slots) == (name, 2), added
+    assert not node.call("AddServer", connection=name).changed
+    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "AddServer", connection="http://x")
     assert refused.fields == ["connection"], refused.fields
-    changed = node.call("ChangeEndpoint", name=name, draining=True)
-    assert changed.endpoint.draining and changed.endpoint.slots == 2, changed
-    listed = {e.name: e for e in node.call("ListEndpoints").endpoints}
+    changed = node.call("ChangeServer", id=name, draining=True)
+    assert changed.changed and changed.server.state != added.server.state and changed.server.slots == 2, changed
+    listed = {e.id: e for e in node.call("ListServers").servers}
     assert len(listed) == 2 and sum(e.sessions for e in listed.values()) == 3, listed
-    in_use = next(e.name for e in listed.values() if e.sessions)
-    node.refused("FAILED_PRECONDITION", "ENDPOINT_IN_USE", "RemoveEndpoint", name=in_use)
-    node.call("RemoveEndpoint", name=name)
-    node.refused("FAILED_PRECONDITION", "LAST_ENDPOINT", "RemoveEndpoint", name=in_use)
-    node.refused("NOT_FOUND", "ENDPOINT_NOT_FOUND", "ChangeEndpoint", name=name)
+    in_use = next(e.id for e in listed.values() if e.sessions)
+    node.refused("FAILED_PRECONDITION", "ENDPOINT_IN_USE", "RemoveServer", id=in_use)
+    node.call("RemoveServer", id=name)
+    node.refused("FAILED_PRECONDITION", "LAST_ENDPOINT", "RemoveServer", id=in_use)
+    node.refused("NOT_FOUND", "ENDPOINT_NOT_FOUND", "ChangeServer", id=name)
     assert {it.server for it in node.call("ListPromises").promises} == {in_use}
     assert not node.call("ListLocks").locks
     assert not node.call("ReleaseLocks", owner=in_use).changed

@@ -124,7 +124,7 @@ def on_fixed_servers(cluster, kills):
     servers = [cluster.start_spark(port) for port in ports]
     cluster.start_libra({"LIBRA_SPARK_REMOTE": f"sc://127.0.0.1:{ports[0]}"})
     spark = notebook(cluster)
-    cluster.admin("endpoints", "add", f"sc://127.0.0.1:{ports[1]}")
+    cluster.admin("servers", "add", f"sc://127.0.0.1:{ports[1]}")
     for kill in range(kills):
         if kill > 0:
             servers[1] = cluster.start_spark(ports[1])
@@ -136,9 +136,9 @@ def on_fixed_servers(cluster, kills):
 
 def in_launched_applications(cluster, kills):
     cluster.processes.callback(cluster.end_drivers)
-    launch = {"MASTER": "local[2]", "SPARK_HOME": os.environ["SPARK_HOME"], "STANDBY": "1", "JAR": str(cluster.jar)}
+    launch = {"MASTER": "local[2]", "SPARK_HOME": os.environ["SPARK_HOME"], "JAR": str(cluster.jar)}
     settings = {f"LIBRA_SPARK_LAUNCH_{key}": value for key, value in launch.items()}
-    cluster.start_libra({"LIBRA_SESSION_MODE": "ISOLATED", **settings})
+    cluster.start_libra({"LIBRA_SESSION_MODE": "ISOLATED", "LIBRA_SPARK_SERVER_GROUPS": "default.spare=1", **settings})
     spark = notebook(cluster)
     for _ in range(kills):
         pid = spark.sql("SELECT reflect('java.lang.ProcessHandle', 'current')").collect()[0][0]

@@ -160,7 +160,7 @@ fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusa
             };
             (
                 format!("it runs Spark {version}, and Libra needs Spark 4.0 or later"),
-                "upgrade this Spark, or give Libra another server: libra admin endpoints add",
+                "upgrade this Spark, or give Libra another server: libra admin servers add",
             )
         }
         Ok(_) => return None,

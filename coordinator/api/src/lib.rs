@@ -45,8 +45,7 @@ pub use request::{CreateSessionRequest, HandOverRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
 pub use rights::{Grant, GrantList, Granted, Reason, ReasonKind, RightRequest, RightsOfUser};
 pub use session::{
-    ActiveStatement, Application, Move, MoveBlocker, Owner, Reset, Session, SessionList,
-    StatementCounts,
+    ActiveStatement, Move, MoveBlocker, Owner, Reset, Session, SessionList, StatementCounts,
 };
 pub use setting::{ChangeSettingsRequest, Setting, SettingList};
 pub use size::{readable_bytes, readable_count, readable_duration};

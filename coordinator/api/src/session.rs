@@ -35,8 +35,8 @@ pub struct Session {
     /// Whether the session has no server now. It keeps its state, and its next statement gets a server.
     #[serde(default)]
     pub parked: bool,
-    /// Address or id of the session's Spark Connect server; `application/…` if the session has its own Spark
-    /// application, `group/…` while it is parked.
+    /// The id of the session's Spark server, which `GET /sessions/{sessionId}/server` shows; `group/…` while the session
+    /// is parked.
     #[schema(example = "sc://127.0.0.1:15002")]
     pub endpoint: String,
     /// The id of the session in Spark.
@@ -51,9 +51,6 @@ pub struct Session {
     /// The address of Spark's web UI.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spark_ui_url: Option<String>,
-    /// The session's own Spark application; missing if the session uses a shared Spark server.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub application: Option<Application>,
     /// The session's Spark settings; secrets are hidden.
     pub conf: BTreeMap<String, String>,
     /// When the session was created.
@@ -75,27 +72,6 @@ pub struct Session {
     /// Why the session failed, or why it cannot start on its Spark server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Error>,
-}
-
-/// The Spark application that Libra has launched for one session.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Application {
-    /// The application's id in Spark, as the cluster manager shows it; missing until Spark has assigned one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(example = "app-20261220161828-0000")]
-    pub id: Option<String>,
-    /// The application's state: `starting`, `waiting` or `running`.
-    #[schema(value_type = String, example = "running")]
-    pub state: Cow<'static, str>,
-    /// What the application waits for, while its state is `waiting`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub waits_for: Option<String>,
-    /// Address of the application's web UI.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ui_url: Option<String>,
-    /// Number of executors that the application has.
-    pub executors: u32,
 }
 
 /// The coordinator that runs a session's statements.

@@ -169,7 +169,16 @@ impl Binder {
     }
 
     fn entry_value(&mut self, map: &'static Key, entry: &str, assignment: &Assignment) {
+        // The only list in a map of single values.
+        let is_addresses =
+            map.path == "spark.server-groups" && entry.split('.').skip(1).eq(["addresses"]);
         let bound = match (&map.bind, &assignment.value) {
+            (Bind::Map(bind), Value::List(items)) if is_addresses => {
+                bind(&mut self.config, entry, &items.join(" "))
+            }
+            (Bind::Map(bind), Value::Text(text)) if is_addresses => {
+                items_of(text).and_then(|items| bind(&mut self.config, entry, &items.join(" ")))
+            }
             (Bind::Map(bind), Value::Text(text)) => bind(&mut self.config, entry, text),
             (Bind::Lists(bind), Value::List(items)) => bind(&mut self.config, entry, items),
             (Bind::Lists(bind), Value::Text(text)) => {
@@ -226,7 +235,12 @@ impl Binder {
 
 fn unknown(assignment: &Assignment) -> String {
     let value = assignment.shown();
-    match nearest(&assignment.path) {
+    let meant = match assignment.path.as_str() {
+        "libra.session.default" => Some("spark.server-groups.default.sharing"),
+        "spark.launch.standby" => Some("spark.server-groups.default.spare"),
+        path => nearest(path),
+    };
+    match meant {
         Some(key) => format!("unknown key (value `{value}`); did you mean {key}?"),
         None => format!(
             "unknown key (value `{value}`); allowed: the keys of deploy/application.yml, all below \

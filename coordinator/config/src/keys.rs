@@ -33,8 +33,8 @@ pub static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
     keys.push(Key::new(
         "spark.server-groups",
         Some("{}"),
-        "Spark servers that come and go with the load, such as {bi: {max: 4}}; see docs/server-groups.md",
-        Bind::map(|c: &mut Config, path, value| server_groups::bind(&mut c.spark.server_groups, path, value)),
+        "Where sessions run, such as {default: {sharing: per-user}, bi: {max: 4}}; see docs/server-groups.md",
+        Bind::map(|c: &mut Config, path, value| server_groups::bind(&mut c.spark, path, value)),
     ));
     keys
 });

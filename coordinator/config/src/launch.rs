@@ -7,7 +7,7 @@ use std::time::Duration;
 use libra_config_derive::Section;
 
 use super::declaration::Stored;
-use super::parse::{Allowed, TEN_YEARS, minutes, names, path, some, text, whole, word};
+use super::parse::{Allowed, TEN_YEARS, minutes, names, path, some, text, word};
 
 /// Settings of `spark.launch`.
 #[derive(Clone, PartialEq, Eq, Default, Section)]
@@ -25,9 +25,6 @@ pub struct Launch {
     /// Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
     #[key(one = some(text))]
     pub jar: Option<String>,
-    /// Spare servers for ISOLATED sessions, unless spark.server-groups has `default`.
-    #[key(default = "0", one = |v| whole(v, 0, 1_000))]
-    pub standby: u32,
     /// Settings of all applications, such as {spark.executor.memory: 2g}.
     #[key(name = "config", default = "{}", map = insert_setting)]
     pub conf: BTreeMap<String, String>,
@@ -90,7 +87,6 @@ impl std::fmt::Debug for Launch {
         f.debug_struct("Launch")
             .field("master", &self.master)
             .field("deploy_mode", &self.deploy_mode)
-            .field("standby", &self.standby)
             .field("conf", &self.conf.keys())
             .finish_non_exhaustive()
     }

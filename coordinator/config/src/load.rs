@@ -249,6 +249,7 @@ fn resolved(base: &Path, path: impl AsRef<Path>) -> PathBuf {
 /// mistakes already.
 fn finish(binder: &mut Binder, base: &Path) {
     let config = &mut binder.config;
+    config.derive_mode();
     let launch = &mut config.spark.launch;
     let (tls, jwt) = (&mut config.tls, &mut config.security.jwt);
     for folder in [&mut config.node.data_dir, &mut launch.spark_home] {

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use libra_proto::fields::{Field, FieldTable};
-use libra_proto::registry::{Mode, ServerGroupSettings};
-use libra_proto::types::ServerGroupName;
+use libra_proto::registry::{Mode, ServerGroupSettings, Sharing};
+use libra_proto::types::{DEFAULT_GROUP, ServerGroupName};
 
 use super::launch::{Manager, launch_key};
-use super::settings::Config;
+use super::parse::read;
+use super::settings::{Config, Spark};
 
 /// Maximum size of a group's Spark settings. The record of each server has a copy.
 const MAX_CONF_BYTES: usize = 64 << 10;
@@ -21,54 +22,110 @@ pub struct InvalidSetting {
     pub allowed: String,
 }
 
-/// What `spark.launch` and the session mode make of the group `default`. `None` = the fixed servers of `spark.remote`.
-pub fn from_session_mode(config: &Config) -> Option<ServerGroupSettings> {
-    config.is_default_exclusive().then(|| ServerGroupSettings {
-        exclusive: true,
-        spare: config.spark.launch.standby,
-        max: config
-            .session
-            .max_sessions
-            .saturating_add(config.spark.launch.standby),
-        ..ServerGroupSettings::defaults()
-    })
+/// The group `default` as the file describes it. Only this function translates the short forms `libra.session.mode` and
+/// `spark.remote`. `recorded` is the level that the group has now, or `Auto`.
+pub fn default_group(config: &Config, recorded: Sharing) -> ServerGroupSettings {
+    let spark = &config.spark;
+    let given = &spark.fields_of_default_group;
+    let group = spark.server_groups.get(DEFAULT_GROUP).cloned();
+    let mut group = group.unwrap_or_else(ServerGroupSettings::defaults);
+    if group.sharing() == Sharing::Auto {
+        let launches = spark.launch.master.is_some() && !group.has_addresses;
+        group.set_sharing(match (config.session.mode, recorded) {
+            (Mode::Isolated, _) if launches => Sharing::ServerPerSession,
+            (Mode::Isolated, _) => Sharing::PerSession,
+            // A change of the authentication must not take away the sessions that users have.
+            (_, Sharing::Shared | Sharing::PerUser) => recorded,
+            _ if config.users_log_in() => Sharing::PerUser,
+            _ => Sharing::Shared,
+        });
+    }
+    if !given.contains("source") {
+        group.has_addresses = !group.is_exclusive()
+            && !given
+                .iter()
+                .copied()
+                .any(ServerGroupSettings::needs_launcher);
+    }
+    if group.sharing() == Sharing::ServerPerSession && !given.contains("max") {
+        // `session.max-sessions` is the limit then.
+        group.max = ServerGroupSettings::MAX_SERVERS;
+    }
+    group
 }
 
-/// Stores a value of the file. `path` begins with the name of the group.
-pub(super) fn bind(
-    groups: &mut BTreeMap<String, ServerGroupSettings>,
-    path: &str,
-    value: &str,
-) -> Result<(), String> {
+/// All groups of the file, by name. See [`default_group`] for `recorded`.
+pub fn of_file(config: &Config, recorded: Sharing) -> BTreeMap<String, ServerGroupSettings> {
+    let mut groups = config.spark.server_groups.clone();
+    groups.insert(DEFAULT_GROUP.to_owned(), default_group(config, recorded));
+    groups
+}
+
+impl Config {
+    /// Whether this file makes Libra launch Spark servers.
+    pub fn launches(&self) -> bool {
+        of_file(self, Sharing::Auto)
+            .values()
+            .any(|it| !it.has_addresses)
+    }
+
+    /// Whether the group `default` has exclusive servers with limited resources.
+    pub fn limits_applications(&self) -> bool {
+        default_group(self, Sharing::Auto).is_exclusive() && !self.spark.launch.limits.is_empty()
+    }
+}
+
+/// Stores a value of the file. `path` begins with the name of the group. Spaces separate the items of `addresses`.
+pub(super) fn bind(spark: &mut Spark, path: &str, value: &str) -> Result<(), String> {
     let (name, key) = path.split_once('.').ok_or_else(allowed_keys)?;
     name.parse::<ServerGroupName>()
         .map_err(|it| format!("a group whose name matches {}", it.allowed))?;
-    set(
-        groups
-            .entry(name.to_owned())
-            .or_insert_with(ServerGroupSettings::defaults),
-        key,
-        value,
-    )
+    let group = spark.server_groups.entry(name.to_owned());
+    let group = group.or_insert_with(ServerGroupSettings::defaults);
+    let field = if key == "addresses" {
+        let addresses = value.split(' ').map(read).collect::<Result<_, _>>()?;
+        if name == DEFAULT_GROUP {
+            spark.remote = addresses;
+        } else {
+            spark.addresses.insert(name.to_owned(), addresses);
+        }
+        set(group, "source", "addresses")?
+    } else {
+        set(group, key, value)?
+    };
+    if name == DEFAULT_GROUP {
+        spark.fields_of_default_group.insert(field);
+    }
+    Ok(())
 }
 
-/// Sets one value. `key` is spelled as in the file or as in JSON; `config.spark.x` is a setting of Spark.
+/// Sets one value, and returns the name of its field. `key` is spelled as in the file or as in JSON; `config.spark.x` is
+/// a setting of Spark.
 ///
 /// # Errors
 /// Says what is allowed.
-pub fn set(settings: &mut ServerGroupSettings, key: &str, value: &str) -> Result<(), String> {
+pub fn set(
+    settings: &mut ServerGroupSettings,
+    key: &str,
+    value: &str,
+) -> Result<&'static str, String> {
     if let Some(key) = key.strip_prefix("config.") {
         settings.conf.insert(launch_key(key)?, value.to_owned());
-        return Ok(());
+        return Ok("config");
     }
     let name = key.replace(['-', '_'], "");
     let field = ServerGroupSettings::text_fields().find(|it| it.name.eq_ignore_ascii_case(&name));
-    field.ok_or_else(allowed_keys)?.set_text(settings, value)
+    let field = field.ok_or_else(allowed_keys)?;
+    field.set_text(settings, value)?;
+    Ok(field.name)
 }
 
 fn allowed_keys() -> String {
     let keys: Vec<_> = ServerGroupSettings::text_fields().map(Field::key).collect();
-    format!("{} or config below the name of a group", keys.join(", "))
+    format!(
+        "{}, addresses or config below the name of a group",
+        keys.join(", ")
+    )
 }
 
 /// All Spark settings of a server whose own settings are `own`.
@@ -91,24 +148,53 @@ pub fn has_shared_folder(config: &Config, own: &BTreeMap<String, String>) -> boo
         .any(|it| conf.contains_key(*it))
 }
 
+fn require(
+    holds: bool,
+    key: &'static str,
+    value: &dyn ToString,
+    allowed: &str,
+) -> Result<(), InvalidSetting> {
+    holds.then_some(()).ok_or_else(|| InvalidSetting {
+        key,
+        value: value.to_string(),
+        allowed: allowed.to_owned(),
+    })
+}
+
 /// Checks the settings against each other, and against the node's configuration.
 ///
 /// # Errors
 /// The first value with which the group cannot work.
 pub fn check(config: &Config, settings: &ServerGroupSettings) -> Result<(), InvalidSetting> {
-    let require = |holds: bool, key, value: &dyn ToString, allowed: &str| {
-        holds.then_some(()).ok_or_else(|| InvalidSetting {
-            key,
-            value: value.to_string(),
-            allowed: allowed.to_owned(),
-        })
+    let (sharing, mode) = (settings.sharing(), config.session.mode);
+    let levels = if mode == Mode::Isolated {
+        "per-session or server-per-session, because session.mode is ISOLATED"
+    } else {
+        "shared, per-user or server-per-user, because session.mode is SHARED"
     };
+    require(
+        sharing.mode().is_none_or(|it| it == mode),
+        "sharing",
+        &sharing.label(),
+        levels,
+    )?;
+    if !settings.has_addresses {
+        return check_launcher(config, settings);
+    }
+    let for_level = format!("launcher, because sharing is {}", sharing.label());
+    require(!sharing.is_exclusive(), "source", &"addresses", &for_level)?;
+    let for_settings = "launcher, unless sharing and slots are the only other settings";
+    require(
+        *settings == settings.without_launch_settings(),
+        "source",
+        &"addresses",
+        for_settings,
+    )
+}
+
+fn check_launcher(config: &Config, settings: &ServerGroupSettings) -> Result<(), InvalidSetting> {
     let ServerGroupSettings {
-        min,
-        max,
-        spare,
-        exclusive,
-        ..
+        min, max, spare, ..
     } = *settings;
     let up_to_max = format!("at most max, which is {max}");
     require(min <= max, "min", &min, &up_to_max)?;
@@ -134,13 +220,8 @@ pub fn check(config: &Config, settings: &ServerGroupSettings) -> Result<(), Inva
         &"",
         address,
     )?;
-    if exclusive {
-        return require(
-            config.session.mode == Mode::Isolated,
-            "exclusive",
-            &true,
-            "false, unless session.mode is ISOLATED",
-        );
+    if settings.is_exclusive() {
+        return Ok(());
     }
     let conf = conf_of(config, &settings.conf);
     let names_catalog = |(key, value): (&String, &String)| {

@@ -9,15 +9,14 @@ mod workload;
 use std::collections::BTreeSet;
 
 use libra_config_derive::Section;
-use libra_proto::registry::{DefaultSession, Mode, PoolRecord};
-use libra_proto::types::Address;
+use libra_proto::registry::PoolRecord;
+use libra_proto::types::{Address, DEFAULT_GROUP};
 
 pub use self::node::{Cluster, Http, Node};
 pub use self::observability::{Audit, AuditedSql, Log, LogFormat, Telemetry};
 pub(super) use self::security::RIGHTS_MODES;
 pub use self::security::{Authentication, Jwt, Ldap, Login, Secret, Security, Tls};
 pub use self::spark::{REDACTION_KEY, Spark};
-pub(super) use self::workload::DEFAULT_SESSIONS;
 pub use self::workload::{Batches, History, Limits, Results, Scheduler, Session};
 use super::launch::{Launch, Manager};
 use super::parse::word;
@@ -103,19 +102,14 @@ impl PartialEq for GivenKeys {
 impl Eq for GivenKeys {}
 
 impl Config {
-    /// Whether `session.mode` and `spark.launch` make the server group `default` exclusive: each session gets a server of its own.
-    pub fn is_default_exclusive(&self) -> bool {
-        self.session.mode == Mode::Isolated && self.spark.launch.master.is_some()
-    }
-
-    /// Whether this file makes Libra launch Spark servers.
-    pub fn launches(&self) -> bool {
-        self.is_default_exclusive() || !self.spark.server_groups.is_empty()
-    }
-
-    /// Whether Libra starts a Spark application for each session, with limited resources.
-    pub fn limits_applications(&self) -> bool {
-        self.is_default_exclusive() && !self.spark.launch.limits.is_empty()
+    /// Takes the session mode from the sharing level of the group `default`, if only that level is given.
+    pub(super) fn derive_mode(&mut self) {
+        let group = self.spark.server_groups.get(DEFAULT_GROUP);
+        if let Some(mode) = group.and_then(|it| it.sharing().mode())
+            && !self.given.contains("libra.session.mode")
+        {
+            self.session.mode = mode;
+        }
     }
 
     /// Whether the drivers that this node launches get an address under which they can report to it.
@@ -141,16 +135,10 @@ impl Config {
         })
     }
 
-    /// The value of `session.default` for a new cluster whose configuration has none: `per-user` if users log in.
-    pub(super) fn usual_default_session(&self) -> DefaultSession {
-        let users_log_in = match &self.security.authentication {
+    pub(super) fn users_log_in(&self) -> bool {
+        match &self.security.authentication {
             Some(methods) => !methods.is_empty(),
             None => !self.listens_on_loopback(),
-        };
-        if users_log_in {
-            DefaultSession::PerUser
-        } else {
-            DefaultSession::Shared
         }
     }
 

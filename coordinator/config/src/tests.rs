@@ -3,6 +3,7 @@
 mod loading;
 mod reference;
 mod refusals;
+mod sharing;
 
 use tempfile::TempDir;
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use libra_proto::registry::Sharing;
 use libra_proto::types::{Address, DEFAULT_GROUP, UserName};
 
 use super::ports::PORTS;
@@ -106,7 +107,8 @@ fn addresses(config: &Config) -> Option<Contradiction> {
 }
 
 fn launch(config: &Config) -> Option<Contradiction> {
-    (config.is_default_exclusive() && !config.can_be_reached_by_drivers()).then_some(())?;
+    let default = server_groups::default_group(config, Sharing::Auto);
+    (default.is_exclusive() && !config.can_be_reached_by_drivers()).then_some(())?;
     contradiction(
         &["spark.launch.master", "libra.node.advertise-http"],
         "drivers must be able to reach this node; allowed: with the address that other machines use for it",
@@ -114,21 +116,27 @@ fn launch(config: &Config) -> Option<Contradiction> {
 }
 
 fn groups(config: &Config) -> Option<Contradiction> {
-    config
-        .spark
-        .server_groups
-        .iter()
-        .find_map(|(name, settings)| {
-            let InvalidSetting {
-                key,
-                value,
-                allowed,
-            } = server_groups::check(config, settings).err()?;
-            contradiction(
-                &["spark.server-groups"],
-                format!("{name}: {key} `{value}` is not allowed; allowed: {allowed}"),
-            )
-        })
+    let mut groups = server_groups::of_file(config, Sharing::Auto);
+    groups.retain(|name, _| config.spark.server_groups.contains_key(name));
+    groups.iter().find_map(|(name, settings)| {
+        let InvalidSetting {
+            key,
+            value,
+            allowed,
+        } = if !settings.has_addresses && config.spark.addresses.contains_key(name) {
+            InvalidSetting {
+                key: "source",
+                value: settings.source().to_owned(),
+                allowed: "addresses, because the group has some".to_owned(),
+            }
+        } else {
+            server_groups::check(config, settings).err()?
+        };
+        contradiction(
+            &["spark.server-groups"],
+            format!("{name}: {key} `{value}` is not allowed; allowed: {allowed}"),
+        )
+    })
 }
 
 /// A pool of the allocation file needs its server group at the first start of the cluster.
@@ -223,17 +231,18 @@ pub(super) fn limits(config: &Config) -> Option<Contradiction> {
 fn remotes(config: &Config) -> Option<Contradiction> {
     let names: BTreeSet<_> = config
         .spark
-        .remote
-        .iter()
-        .map(|remote| remote.reveal().split("/;").next())
+        .fixed_servers()
+        .map(|(_, remote)| remote.reveal().split("/;").next())
         .collect();
-    if names.len() == config.spark.remote.len() {
+    if names.len() == config.spark.fixed_servers().count() {
         return None;
     }
-    contradiction(
-        &["spark.remote"],
-        "names an endpoint twice; allowed: each once",
-    )
+    let keys: &[_] = if config.spark.addresses.is_empty() {
+        &["spark.remote"]
+    } else {
+        &["spark.remote", "spark.server-groups"]
+    };
+    contradiction(keys, "names an endpoint twice; allowed: each once")
 }
 
 fn origins(config: &Config) -> Option<Contradiction> {

@@ -25,7 +25,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// of `--elastic`, a replacement and a batch. This may be more than the machine has, because these processes are
 /// mostly idle.
 const CORES: u32 = 19;
-/// If this many bytes of memory are available, executors get 2 GB, as in deploy/docs/applications.md. Otherwise they
+/// If this many bytes of memory are available, executors get 2 GB, as in deploy/docs/launcher.md. Otherwise they
 /// get 512 MB.
 const MUCH_MEMORY: u64 = 24_000_000_000;
 

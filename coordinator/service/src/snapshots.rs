@@ -45,8 +45,8 @@ pub struct SessionSnapshot {
     pub record: SessionRecord,
     /// The session's state as the APIs show it.
     pub state: admin::SessionState,
-    /// The session's own Spark application, if it has one.
-    pub application: Option<ServerRecord>,
+    /// The server on which the session runs, if it has one now.
+    pub server: Option<ServerRecord>,
     /// REST address of the node that owns the session; empty if this node is not registered.
     pub owner_http: String,
     /// The kind of client, in words.
@@ -206,7 +206,10 @@ fn session_snapshot(registry: &Registry, record: &SessionRecord) -> SessionSnaps
         spark_state: id
             .as_ref()
             .and_then(|id| registry.session_state(id).cloned()),
-        application: registry.server(&record.application_id).cloned(),
+        server: registry
+            .server_at(&record.endpoint)
+            .filter(|_| record.state().is_live())
+            .cloned(),
         record: record.clone(),
     }
 }

@@ -68,14 +68,8 @@ impl Leader {
         now_ms: u64,
     ) -> Vec<command::Kind> {
         let options = service.options();
-        let has_choice = |name: &&str| {
-            registry.is_elastic(name)
-                || registry
-                    .fixed_servers()
-                    .filter(|it| it.group() == *name)
-                    .count()
-                    > 1
-        };
+        let has_choice =
+            |name: &&str| registry.is_elastic(name) || registry.fixed_in(name).count() > 1;
         let names = registry.server_group_names().filter(has_choice);
         let read = |name| {
             (

@@ -97,7 +97,7 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
 /// the operator has asked for that.
 fn check_endpoints(config: &Config) -> Result<Vec<String>, Failure> {
     let mut warnings = Vec::new();
-    for remote in &config.spark.remote {
+    for (_, remote) in config.spark.fixed_servers() {
         let endpoint =
             Endpoint::parse(remote.reveal()).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
         let address = endpoint

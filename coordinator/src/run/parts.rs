@@ -203,8 +203,8 @@ fn endpoints(
     raft: &Handle,
     spark: &Arc<SparkMetrics>,
 ) -> Result<Endpoints, RunError> {
-    let remotes = config.spark.remote.iter();
-    let parsed = remotes.map(|remote| Endpoint::parse(remote.reveal()));
+    let remotes = config.spark.fixed_servers();
+    let parsed = remotes.map(|(_, remote)| Endpoint::parse(remote.reveal()));
     let observer: Arc<dyn CallObserver> = Arc::<SparkMetrics>::clone(spark);
     let own = parsed.collect::<Result<_, _>>()?;
     Ok(Endpoints::new(raft.clone(), own, config, Some(observer)))

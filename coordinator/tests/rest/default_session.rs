@@ -1,4 +1,4 @@
-//! The session `default` if each user has their own, and changes of the setting `session.default`.
+//! The session `default` if each user has their own, and changes of the sharing level.
 
 use http::Method;
 use libra_proto::registry::Mode;
@@ -49,9 +49,9 @@ impl<'a> User<'a> {
     }
 
     async fn set_default(&self, value: &str) {
-        let body = json!({ "session.default": value }).to_string();
+        let body = json!({ "sharing": value }).to_string();
         let answer = self
-            .send(Method::PATCH, "/api/v1/settings", &body, &[])
+            .send(Method::PUT, "/api/v1/server-groups/default", &body, &[])
             .await;
         assert_eq!(answer.status, 200, "{}", answer.text());
     }
@@ -144,12 +144,56 @@ async fn after_a_change_a_user_with_state_is_told_and_a_key_finds_its_statement(
     );
     let refused = ann.submit("INSERT OVERWRITE t VALUES (1)", &[]).await;
     assert_eq!(refused.json["error"]["errorClass"], "LIBRA_SESSION_RESET");
-    assert!(refused.text().contains("session.default was changed"));
+    assert!(refused.text().contains("the sharing level was changed"));
     assert!(!refused.header("libra-session-reset").is_empty());
     assert_eq!(ann.submit("SELECT 1", &[]).await.json["state"], "queued");
     assert_eq!(
-        ann.listed("/api/v1/sessions", "sessions", "user").await,
+        ann.listed("/api/v1/sessions", "sessions", "").await,
         json!(["ann"])
+    );
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn with_a_server_per_user_all_sessions_of_a_user_run_there_and_no_others() {
+    let mut config = guarded();
+    config.spark.launch.master = Some("local[1]".to_owned());
+    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
+    let admin = User::new(&node, "root", "admin").await;
+    let (ann, eve) = (
+        User::new(&node, "ann", "").await,
+        User::new(&node, "eve", "").await,
+    );
+    let body = r#"{"source": "launcher", "sharing": "server-per-user"}"#;
+    let put = admin
+        .send(Method::PUT, "/api/v1/server-groups/default", body, &[])
+        .await;
+    assert_eq!(put.json["kind"], "exclusive", "{}", put.text());
+
+    let program = [(
+        "x-libra-client-session",
+        "0b1f8a9c-6f5e-4d1c-9a57-2f6f2f0d4c11",
+    )];
+    let mut servers = Vec::new();
+    for (user, headers) in [(&ann, &program[..]), (&ann, &[]), (&eve, &program)] {
+        let accepted = user.submit("SELECT 1", headers).await.json;
+        let path = format!(
+            "/api/v1/sessions/{}",
+            accepted["sessionId"].as_str().unwrap()
+        );
+        let server = user.get(&format!("{path}/server")).await.json;
+        assert_eq!(server["state"], "starting", "{server}");
+        assert_eq!(server["id"], user.get(&path).await.json["endpoint"]);
+        assert!(server["reason"].is_null(), "{server}");
+        servers.push(server["id"].clone());
+    }
+    assert!(
+        servers[0] == servers[1] && servers[0] != servers[2],
+        "{servers:?}"
+    );
+    assert_eq!(
+        eve.get("/api/v1/sessions/default@ann/server").await.status,
+        404
     );
     node.stop().await;
 }

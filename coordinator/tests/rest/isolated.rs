@@ -216,16 +216,24 @@ async fn settings_that_spark_fixes_are_named() {
 async fn the_first_endpoint_that_is_added_does_not_replace_those_of_the_file() {
     let node = TestNode::isolated().await;
     let caller = node.service.caller(Instant::now());
+    let request = |connection: &str| libra_proto::admin::AddServerRequest {
+        connection: connection.to_owned(),
+        ..Default::default()
+    };
     let added = node
         .service
         .servers
-        .add_endpoint(&caller, "sc://other", 0)
+        .add_server(&caller, request("sc://other"))
         .await;
-    assert!(added.unwrap().1);
-    let endpoints = node.service.servers.endpoints(&caller).await.unwrap();
-    let names: Vec<_> = endpoints.iter().map(|it| it.name.as_str()).collect();
-    assert_eq!(names, ["sc://127.0.0.1:15002", "sc://other:15002"]);
+    assert!(added.unwrap().changed);
+    let servers = node.service.servers.servers(&caller).await.unwrap();
+    let ids: Vec<_> = servers.iter().map(|it| it.id.as_str()).collect();
+    assert_eq!(ids, ["sc://other:15002", "sc://127.0.0.1:15002"]);
     let long = format!("sc://h:1/;user_id={}", "x".repeat(10 << 20));
-    let refused = node.service.servers.add_endpoint(&caller, &long, 0).await;
+    let refused = node
+        .service
+        .servers
+        .add_server(&caller, request(&long))
+        .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidRequest);
 }

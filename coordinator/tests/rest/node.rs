@@ -11,10 +11,10 @@ use libra_actors::spark::Endpoint;
 use libra_config::Config;
 use libra_coordinator::port_services;
 use libra_proto::registry::{
-    Applied, Command, CreateSession, DefaultSession, Finish, Incarnation, Mode, NodeRecord,
-    OpenSession, PoolRecord, PutSettings, RegisterNode, ResetSession, ResultManifest, Retire,
-    RightsMode, SchedulingMode, SeedPools, SessionClosed, Settings, StatementError,
-    StatementRecord, StatementState, applied, command::Kind,
+    Applied, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord, OpenSession,
+    PoolRecord, PutSettings, RegisterNode, ResetSession, ResultManifest, Retire, RightsMode,
+    SchedulingMode, SeedPools, SessionClosed, Settings, StatementError, StatementRecord,
+    StatementState, applied, command::Kind,
 };
 use libra_proto::spark::{DataType, data_type};
 use libra_proto::types::{BatchId, Epoch, JobId, NodeId};
@@ -63,7 +63,6 @@ pub(crate) fn settings(mode: Mode) -> Settings {
         rights: RightsMode::Off.into(),
         running_batches: 4,
         uploaded_bytes: 10 << 30,
-        default_session: DefaultSession::Shared.into(),
         ..Settings::default()
     }
 }

@@ -3,14 +3,12 @@
 use libra_config::Config;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    Driver, Incarnation, Mode, NoteSessionState, OpenSession, PlaceSession, ScaleServerGroup,
-    SeedEndpoints, ServerAction, ServerRecord, ServerState, SessionObject, SessionStateChange,
+    AddServers, Driver, Incarnation, Mode, NoteSessionState, OpenSession, PlaceSession,
+    ScaleServerGroup, ServerAction, ServerRecord, ServerState, SessionObject, SessionStateChange,
 };
 use libra_proto::secrets::REDACTED;
 use libra_rest::HttpOptions;
-use libra_service::{
-    FieldChanges, OtherSettings, end_failed_server, endpoints_of_file, put_server,
-};
+use libra_service::{FieldChanges, OtherSettings, end_failed_server, put_server, servers_of_file};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -35,9 +33,12 @@ fn query_in(pool: &str) -> String {
 /// Starts a node with the group `bi`.
 async fn node_with(settings: &str) -> TestNode {
     let node = TestNode::start_as(Mode::Isolated, HttpOptions::default(), launching()).await;
-    let endpoints = endpoints_of_file(&launching());
-    node.propose(Kind::SeedEndpoints(SeedEndpoints { endpoints }))
-        .await;
+    let servers = servers_of_file(&launching());
+    node.propose(Kind::AddServers(AddServers {
+        servers,
+        is_seed: true,
+    }))
+    .await;
     let made = node.client.put(BI, settings).await;
     assert_eq!(made.status, 201, "{}", made.text());
     assert_eq!(made.header("location"), BI);
@@ -141,7 +142,7 @@ async fn put_replaces_all_settings_but_keeps_the_secrets_that_get_has_hidden() {
     assert_eq!(replaced.status, 200);
     let expected = json!({
         "min": 0, "max": 4, "spare": 0, "idleMinutes": 10.0, "maxAgeHours": 24.0, "slots": 5,
-        "exclusive": false, "config": {}
+        "source": "launcher", "sharing": "auto", "config": {}
     });
     assert_eq!(replaced.json["settings"], expected);
     node.stop().await;
@@ -154,7 +155,13 @@ async fn a_refusal_names_field_and_value() {
         (r#"{"max": 0}"#, "max", "0"),
         (r#"{"min": 5}"#, "min", "5"),
         (r#"{"idleMinutes": -1}"#, "idleMinutes", "-1"),
-        (r#"{"exclusive": true}"#, "exclusive", "true"),
+        (
+            r#"{"sharing": "server-per-session"}"#,
+            "sharing",
+            "server-per-session",
+        ),
+        (r#"{"sharing": "per-user"}"#, "sharing", "per-user"),
+        (r#"{"source": "addresses"}"#, "source", "addresses"),
         (r#"{"config": {"memory": "8g"}}"#, "config.memory", "8g"),
         (
             r#"{"config": {"password": "a"}}"#,
@@ -191,11 +198,16 @@ async fn changes_at_the_same_time_do_not_undo_each_other() {
 }
 
 #[tokio::test]
-async fn the_default_group_follows_the_session_mode_while_it_has_no_settings() {
+async fn the_default_group_changes_its_kind_and_returns_to_the_settings_of_the_file() {
     let node = node_with("{}").await;
     let (client, path) = (&node.client, "/api/v1/server-groups/default");
-    assert_eq!(client.get(path).await.json["kind"], "exclusive");
-    assert_eq!(client.put(path, "{}").await.json["kind"], "elastic");
+    for (body, kind) in [
+        ("{}", "exclusive"),
+        (r#"{"sharing": "per-session"}"#, "elastic"),
+        (r#"{"source": "addresses"}"#, "fixed"),
+    ] {
+        assert_eq!(client.put(path, body).await.json["kind"], kind, "{body}");
+    }
     assert_eq!(client.delete(path).await.status, 204);
     assert_eq!(client.get(path).await.json["kind"], "exclusive");
     node.stop().await;

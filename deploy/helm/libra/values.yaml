@@ -39,7 +39,7 @@ config:
     log:
       format: json
 
-# A Spark application for each ISOLATED session, run by this Kubernetes (deploy/docs/applications.md).
+# A Spark application for each ISOLATED session, run by this Kubernetes (deploy/docs/launcher.md).
 # Batches run there too (deploy/docs/batches.md).
 # `config.spark.launch.config` says how large they are.
 launch:

@@ -5,17 +5,38 @@ use serde_json::{Value, json};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::IfMissing::Reset;
+use super::IfMissing::{Keep, Reset};
 use super::schema::response_schema;
 use super::{Field, FieldTable, Kind, typed};
-use crate::registry::ServerGroupSettings;
+use crate::registry::{ServerGroupSettings, Sharing};
 
-const MAX_SERVERS: u64 = 1_000;
+const MAX_SERVERS: u64 = ServerGroupSettings::MAX_SERVERS as u64;
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 3_600_000;
 
 impl FieldTable for ServerGroupSettings {
     const FIELDS: &'static [Field<Self>] = &[
+        Field {
+            name: "source",
+            label: "source",
+            help: "Where the servers come from: somebody else runs them at fixed addresses, or Libra launches them",
+            kind: Kind::Choice(&["addresses", "launcher"]),
+            if_missing: Keep,
+            get: |group| json!(group.source()),
+            set: |group, value| group.has_addresses = value == "addresses",
+        },
+        Field {
+            name: "sharing",
+            label: "sharing",
+            help: "Who gets a session, or a server, of their own. auto = as the group `default`, on shared servers",
+            kind: Kind::Choice(Sharing::LABELS),
+            if_missing: Keep,
+            get: |group| json!(group.sharing().label()),
+            set: |group, value| {
+                let number = Sharing::LABELS.iter().position(|it| value == *it);
+                group.sharing = number.unwrap_or_default() as i32;
+            },
+        },
         Field {
             name: "min",
             label: "min",
@@ -83,15 +104,6 @@ impl FieldTable for ServerGroupSettings {
             set: |group, value| group.slots = typed(value),
         },
         Field {
-            name: "exclusive",
-            label: "exclusive",
-            help: "Whether each session gets a server of its own. It cannot be changed later",
-            kind: Kind::Flag,
-            if_missing: Reset,
-            get: |group| json!(group.exclusive),
-            set: |group, value| group.exclusive = typed(value),
-        },
-        Field {
             name: "config",
             label: "config",
             help: "Spark settings, on top of `spark.launch.config`. Secrets are hidden. A value that is sent back \
@@ -109,6 +121,39 @@ impl FieldTable for ServerGroupSettings {
 }
 
 impl ServerGroupSettings {
+    /// The highest value of `max`.
+    pub const MAX_SERVERS: u32 = 1_000;
+
+    /// The word for the source of the servers.
+    pub fn source(&self) -> &'static str {
+        if self.has_addresses {
+            "addresses"
+        } else {
+            "launcher"
+        }
+    }
+
+    /// The same group with the default of each setting that only launched servers have.
+    #[must_use]
+    pub fn without_launch_settings(&self) -> Self {
+        Self {
+            has_addresses: self.has_addresses,
+            sharing: self.sharing,
+            slots: self.slots,
+            ..Self::defaults()
+        }
+    }
+
+    /// The fields to show to people: those with one line of text that apply to the group's source.
+    pub fn shown_fields(&self) -> impl Iterator<Item = &'static Field<Self>> {
+        Self::text_fields().filter(|it| !self.has_addresses || !Self::needs_launcher(it.name))
+    }
+
+    /// Whether only launched servers have the field with this name.
+    pub fn needs_launcher(name: &str) -> bool {
+        !matches!(name, "source" | "sharing" | "slots")
+    }
+
     /// The settings of a group that names none.
     pub fn defaults() -> Self {
         Self {

@@ -2,9 +2,10 @@
 //!
 //! A session's *endpoint* is the name under which its statements queue. Mostly it is the id of a shared server.
 
+use crate::admin::ServerGroupKind;
 use crate::registry::{
-    BatchRecord, EndpointRecord, PoolRecord, ServerAction, ServerKind, ServerRecord, ServerState,
-    SessionRecord, SessionState,
+    BatchRecord, Mode, PoolRecord, ServerAction, ServerGroupSettings, ServerKind, ServerRecord,
+    ServerState, SessionRecord, SessionState, Sharing,
 };
 
 /// The server group of all pools that name none.
@@ -123,6 +124,17 @@ impl ServerRecord {
         group_name(&self.server_group)
     }
 
+    /// The record of a server that somebody else runs at `address`, in the group `default`.
+    pub fn fixed(address: &str) -> Self {
+        Self {
+            id: address.to_owned(),
+            kind: ServerKind::Fixed.into(),
+            state: ServerState::Ready.into(),
+            warm: true,
+            ..Self::default()
+        }
+    }
+
     pub fn is_fixed(&self) -> bool {
         self.kind() == ServerKind::Fixed
     }
@@ -169,33 +181,65 @@ impl ServerRecord {
     }
 }
 
-impl From<EndpointRecord> for ServerRecord {
-    fn from(endpoint: EndpointRecord) -> Self {
-        Self {
-            id: endpoint.name,
-            kind: ServerKind::Fixed.into(),
-            state: ServerState::Ready.into(),
-            warm: true,
-            parameters: endpoint.parameters,
-            has_secrets: endpoint.has_secrets,
-            slots: endpoint.slots,
-            draining: endpoint.draining,
-            from_file: endpoint.from_file,
-            ..Self::default()
+impl Sharing {
+    /// The words for the levels, in the order of their numbers.
+    pub const LABELS: &'static [&'static str] = &[
+        "auto",
+        "shared",
+        "per-user",
+        "per-session",
+        "server-per-user",
+        "server-per-session",
+    ];
+
+    /// The word for the level in the APIs, such as `per-user`.
+    pub fn label(self) -> &'static str {
+        Self::LABELS[self as usize]
+    }
+
+    /// The session mode to which the level belongs. `None` for `Auto`, which fits both.
+    pub fn mode(self) -> Option<Mode> {
+        match self {
+            Self::Auto => None,
+            Self::Shared | Self::PerUser | Self::ServerPerUser => Some(Mode::Shared),
+            Self::PerSession | Self::ServerPerSession => Some(Mode::Isolated),
+        }
+    }
+
+    /// Whether each server belongs to one session, and ends with it.
+    pub fn is_exclusive(self) -> bool {
+        matches!(self, Self::ServerPerUser | Self::ServerPerSession)
+    }
+
+    /// Replaces `Auto` by what follows from the level of the group `default`.
+    #[must_use]
+    pub fn or_inherited(self, of_default: Self) -> Self {
+        match (self, of_default) {
+            (Self::Auto, Self::ServerPerUser) => Self::PerUser,
+            (Self::Auto, Self::ServerPerSession) => Self::PerSession,
+            (Self::Auto, level) | (level, _) => level,
         }
     }
 }
 
-impl From<ServerRecord> for EndpointRecord {
-    fn from(server: ServerRecord) -> Self {
-        Self {
-            name: server.id,
-            parameters: server.parameters,
-            has_secrets: server.has_secrets,
-            slots: server.slots,
-            draining: server.draining,
-            from_file: server.from_file,
+impl ServerGroupSettings {
+    /// The kind of servers that follows from source and sharing level.
+    pub fn kind(&self) -> ServerGroupKind {
+        if self.has_addresses {
+            ServerGroupKind::Fixed
+        } else if self.is_exclusive() {
+            ServerGroupKind::Exclusive
+        } else {
+            ServerGroupKind::Elastic
         }
+    }
+
+    pub fn is_elastic(&self) -> bool {
+        self.kind() == ServerGroupKind::Elastic
+    }
+
+    pub fn is_exclusive(&self) -> bool {
+        self.sharing().is_exclusive()
     }
 }
 

@@ -1,10 +1,10 @@
 //! The sessions that the name `default` can mean in SHARED mode: the shared session, or a session of each user. The
-//! setting `session.default` selects one kind.
+//! sharing level of each server group selects one kind.
 //!
-//! When the setting changes, the sessions of the other kind are *superseded*. They accept no more statements, finish
+//! When the level changes, the sessions of the other kind are *superseded*. They accept no more statements, finish
 //! those that they have, and are closed then. No state is copied: a user who had state there is refused once.
 
-use libra_proto::registry::{DefaultSession, Mode, SessionRecord};
+use libra_proto::registry::{Mode, SessionRecord, Sharing};
 use libra_proto::types::DEFAULT_GROUP;
 
 use super::lost_state;
@@ -17,6 +17,13 @@ pub fn default_session_name(group: &str) -> String {
         DEFAULT_GROUP => SHARED_SESSION.to_owned(),
         group => format!("{SHARED_SESSION}.{group}"),
     }
+}
+
+/// The server group in a [`default_session_name`], with or without `@<user>`.
+pub fn group_of_default(id: &str) -> &str {
+    let name = id.split_once('@').map_or(id, |(name, _)| name);
+    name.split_once('.')
+        .map_or(DEFAULT_GROUP, |(_, group)| group)
 }
 
 /// Whether the id has the form of a [`default_session_name`].
@@ -46,32 +53,35 @@ pub(super) fn is_of_thrift(session: &SessionRecord) -> bool {
 }
 
 impl Registry {
-    /// The value of `session.default`. Unspecified in ISOLATED mode.
-    pub fn default_session(&self) -> DefaultSession {
-        let shared = self.settings().filter(|it| it.mode() == Mode::Shared);
-        shared.map_or(DefaultSession::Unspecified, |it| it.default_session())
+    fn is_mode_shared(&self) -> bool {
+        self.settings().is_some_and(|it| it.mode() == Mode::Shared)
+    }
+
+    /// Whether all users share the group's session `default`.
+    pub(super) fn shares_default(&self, group: &str) -> bool {
+        self.is_mode_shared() && matches!(self.sharing(group), Sharing::Auto | Sharing::Shared)
+    }
+
+    /// Whether each user has a session `default` of their own in the group.
+    pub fn has_default_per_user(&self, group: &str) -> bool {
+        self.is_mode_shared() && !self.shares_default(group)
     }
 
     /// Whether the cluster has one session for all users, which is always kept open.
     pub fn has_shared_session(&self) -> bool {
-        self.settings().is_some_and(|it| it.mode() == Mode::Shared)
-            && self.default_session() != DefaultSession::PerUser
+        self.shares_default(DEFAULT_GROUP)
     }
 
-    /// Whether `default` means the session `id`, with one of the values of `session.default`.
+    /// Whether `default` means the session `id`, at one of the sharing levels.
     pub(super) fn is_default(&self, id: &str) -> bool {
         id == SHARED_SESSION
-            || self.default_session() != DefaultSession::Unspecified
-                && (is_user_default(id) || is_shared_default(id))
+            || self.is_mode_shared() && (is_user_default(id) || is_shared_default(id))
     }
 
-    /// Whether `default` would mean the session `id` only with the other value of `session.default`.
+    /// Whether `default` would mean the session `id` only at another sharing level.
     pub fn is_superseded(&self, id: &str) -> bool {
-        match self.default_session() {
-            DefaultSession::Unspecified => false,
-            DefaultSession::Shared => is_user_default(id),
-            DefaultSession::PerUser => is_shared_default(id),
-        }
+        is_user_default(id) && self.shares_default(group_of_default(id))
+            || is_shared_default(id) && self.has_default_per_user(group_of_default(id))
     }
 
     /// Whether an ended `default` had state, and one of its users does not know yet that the state is gone. Such a
@@ -79,7 +89,7 @@ impl Registry {
     pub(super) fn owes_reset(&self, id: &str) -> bool {
         let session = self.records.sessions.get(id);
         self.is_default(id)
-            && self.default_session() != DefaultSession::Unspecified
+            && self.is_mode_shared()
             && session.is_some_and(|session| lost_state::concerns_anybody(session))
     }
 }

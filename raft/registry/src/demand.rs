@@ -122,8 +122,8 @@ impl Registry {
     pub fn slots_of(&self, endpoint: &str) -> u32 {
         match self.server_at(endpoint) {
             Some(server) if server.slots != 0 => server.slots,
-            Some(server) if !server.is_fixed() => self.slots_of_group(server.group()),
-            _ => self.settings().map_or(0, |settings| settings.slots),
+            Some(server) => self.slots_of_group(server.group()),
+            None => self.settings().map_or(0, |settings| settings.slots),
         }
     }
 

@@ -44,7 +44,7 @@ mod tests;
 pub use apply::UnsupportedLevel;
 pub use batches::{MissingCopy, WAITS_FOR_ANSWER};
 pub use cluster::{UnderReplicated, UnderReplicatedPage};
-pub use default_sessions::{default_session_name, is_shared_default};
+pub use default_sessions::{default_session_name, group_of_default, is_shared_default};
 pub use error::RestoreError;
 pub use queries::{PoolLoad, StatementCounts, Totals};
 pub use records::{FEATURE_LEVEL, SHARED_SESSION, holds_slot, session_key};

@@ -29,7 +29,7 @@ const REATTACH_TIMEOUT_MS: u64 = 300_000;
 /// milliseconds. This timeout applies only if the client cannot reattach.
 const RECONNECT_TIMEOUT_MS: u64 = 10_000;
 
-/// The id of the session that all users share in SHARED mode. If `session.default` is `per-user`, this is the name under
+/// The id of the session that all users share in SHARED mode. If each user has their own, this is the name under
 /// which each user sees a session of their own.
 pub const SHARED_SESSION: &str = "default";
 

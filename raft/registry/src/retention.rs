@@ -67,10 +67,20 @@ impl Registry {
             .filter(|it| counts_as_client(it) && user.is_none_or(|user| it.user == user));
         let idle = clients.filter(|it| {
             let since = it.last_activity_ms.saturating_add(MIN_ABANDONED_IDLE_MS);
-            since <= now_ms && !self.has_work(&it.session_id)
+            since <= now_ms && !self.has_work(&it.session_id) && !self.is_needed_by_guests(it)
         });
         let longest = idle.min_by_key(|it| it.last_activity_ms);
         longest.map(|it| it.session_id.clone())
+    }
+
+    /// Whether the session's server runs sessions that Libra has put there by itself: those of Thrift clients, or all of
+    /// its user. They would end with the server.
+    fn is_needed_by_guests(&self, host: &SessionRecord) -> bool {
+        let is_of_user = host.mode() == Mode::Shared;
+        !host.application_id.is_empty()
+            && self
+                .live_sessions_at(&host.endpoint)
+                .any(|it| is_of_thrift(it) || is_of_user && it.client.is_some())
     }
 
     fn is_idle(&self, session: &SessionRecord, now_ms: u64) -> bool {
@@ -84,14 +94,14 @@ impl Registry {
         if !session.state().is_live() || self.has_work(&session.session_id) {
             return None;
         }
+        if self.is_needed_by_guests(session) {
+            return None;
+        }
         if self.is_superseded(&session.session_id) {
             return Some(session.last_activity_ms);
         }
         let shared = session.mode() == Mode::Shared && is_shared_default(&session.session_id);
-        // The end of an application would end the Thrift sessions in it.
-        let is_host = !session.application_id.is_empty()
-            && self.live_sessions_at(&session.endpoint).any(is_of_thrift);
-        let may_time_out = !shared && !is_host && session.idle_timeout_ms != 0;
+        let may_time_out = !shared && session.idle_timeout_ms != 0;
         let mut timeout_ms = session.idle_timeout_ms;
         if session.is_parked() && session.mode() == Mode::Shared {
             timeout_ms = timeout_ms.max(MIN_PARKED_TIMEOUT_MS);

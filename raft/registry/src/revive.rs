@@ -10,7 +10,8 @@ use std::sync::Arc;
 use libra_proto::registry::{
     BatchRecord, BatchState, CleanupRecord, Incarnation, Rejection, RejectionCode, Restored,
     ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset, SessionState,
-    Settings, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord, Written,
+    Settings, Sharing, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord,
+    Written,
 };
 use libra_proto::types::{
     BatchId, DEFAULT_GROUP, ErrorClass, JobId, parked_endpoint, sorted_names,
@@ -53,7 +54,7 @@ pub(super) fn revive(
         ..Restored::default()
     };
     let server_groups = server_groups(present, &backup);
-    let moved = moved_endpoints(&backup, &server_groups, plan);
+    let moved = moved_endpoints(present, &backup, &server_groups, plan);
     let cleanups = cleanups(&backup, &moved);
     let mut revival = Revival {
         present,
@@ -180,9 +181,22 @@ fn up_nodes(present: &Records) -> Load {
     up.map(|node| (node.node_id, 0)).collect()
 }
 
-/// The groups of the new cluster, and those that only the backup has. The new cluster decides what `default` is.
+/// The groups of the new cluster, and those that only the backup has. The new cluster decides which servers
+/// `default` has. The backup decides which sessions it has.
 fn server_groups(present: &Records, backup: &Records) -> BTreeMap<String, ServerGroupRecord> {
     let mut groups = present.server_groups.clone();
+    let old = backup
+        .server_groups
+        .get(DEFAULT_GROUP)
+        .and_then(|it| it.settings.as_ref());
+    let new = groups
+        .get_mut(DEFAULT_GROUP)
+        .and_then(|it| it.settings.as_mut());
+    if let Some((old, new)) = old.zip(new)
+        && (!new.is_exclusive() || new.sharing().mode() != old.sharing().mode())
+    {
+        new.set_sharing(Sharing::Auto.or_inherited(old.sharing()));
+    }
     for group in backup
         .server_groups
         .values()
@@ -202,6 +216,7 @@ fn server_groups(present: &Records, backup: &Records) -> BTreeMap<String, Server
 
 /// Endpoints in the backup that the new cluster does not have, each with the endpoint that replaces it.
 fn moved_endpoints(
+    present: &Records,
     backup: &Records,
     groups: &BTreeMap<String, ServerGroupRecord>,
     plan: &Plan,
@@ -210,14 +225,25 @@ fn moved_endpoints(
     let shared = sessions.filter(|session| session.application_id.is_empty());
     let parked = shared.clone().filter_map(|session| {
         let settings = groups.get(session.group())?.settings.as_ref()?;
-        (!settings.exclusive).then(|| (session.endpoint.clone(), parked_endpoint(session.group())))
+        settings
+            .is_elastic()
+            .then(|| (session.endpoint.clone(), parked_endpoint(session.group())))
     });
-    let all: BTreeSet<&String> = shared.map(|session| &session.endpoint).collect();
+    let all: BTreeMap<&String, &str> = shared.map(|it| (&it.endpoint, it.group())).collect();
     let gone = all
         .into_iter()
-        .filter(|name| !plan.endpoints.contains(name));
-    let instead = plan.endpoints.iter().cycle();
-    gone.cloned().zip(instead.cloned()).chain(parked).collect()
+        .filter(|(name, _)| !plan.endpoints.contains(name));
+    let group_of = |id: &str| {
+        present
+            .servers
+            .get(id)
+            .map_or(DEFAULT_GROUP, ServerRecord::group)
+    };
+    let replaced = gone.enumerate().filter_map(|(turn, (name, group))| {
+        let in_group = plan.endpoints.iter().filter(|it| group_of(it) == group);
+        Some((name.clone(), in_group.cycle().nth(turn)?.clone()))
+    });
+    replaced.chain(parked).collect()
 }
 
 /// Returns the clean-ups for all operations that may still run in Spark: those in the backup, and one for each

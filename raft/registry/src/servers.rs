@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use libra_proto::registry::{
     NodeState, PoolRecord, ServerGroupRecord, ServerGroupSettings, ServerRecord, ServerState,
-    SessionRecord,
+    SessionRecord, Sharing,
 };
 use libra_proto::types::{DEFAULT_GROUP, JobId, NodeId, fit_reserves, session_of_endpoint};
 
@@ -42,6 +42,10 @@ impl Registry {
 
     pub fn fixed_servers(&self) -> impl Iterator<Item = &ServerRecord> {
         self.servers().filter(|it| it.is_fixed())
+    }
+
+    pub fn fixed_in<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a ServerRecord> {
+        self.fixed_servers().filter(move |it| it.group() == group)
     }
 
     pub fn launched_servers(&self) -> impl Iterator<Item = &ServerRecord> {
@@ -103,7 +107,7 @@ impl Registry {
 
     /// Whether the sessions of a shared server must leave: it is drained, or elastic servers have replaced the fixed ones.
     pub fn is_being_emptied(&self, server: &ServerRecord) -> bool {
-        server.draining || server.is_fixed() && self.is_elastic(DEFAULT_GROUP)
+        server.draining || server.is_fixed() && self.is_elastic(server.group())
     }
 
     /// Whether a session, a statement, an unread result or a lock still needs the server. Kept slots do not.
@@ -125,19 +129,35 @@ impl Registry {
         std::iter::once(DEFAULT_GROUP).chain(recorded.filter(|it| *it != DEFAULT_GROUP))
     }
 
-    /// The record of a server group. `default` has one only after its first change.
+    /// The record of a server group.
     pub fn server_group(&self, name: &str) -> Option<&ServerGroupRecord> {
         self.records.server_groups.get(name)
     }
 
-    /// `None` for an unknown group, and for `default` while it follows `spark.remote` or `spark.launch`.
+    /// `None` for an unknown group, and for `default` until the first node has started.
     pub fn group_settings(&self, name: &str) -> Option<&ServerGroupSettings> {
         self.server_group(name)?.settings.as_ref()
     }
 
     /// Whether the group's servers are shared, and come and go with its load.
     pub fn is_elastic(&self, group: &str) -> bool {
-        self.group_settings(group).is_some_and(|it| !it.exclusive)
+        self.group_settings(group)
+            .is_some_and(ServerGroupSettings::is_elastic)
+    }
+
+    /// Whether new sessions of the group go to fixed servers.
+    pub fn has_addresses(&self, group: &str) -> bool {
+        self.group_settings(group)
+            .map_or(group == DEFAULT_GROUP, |it| it.has_addresses)
+    }
+
+    /// The sharing level that applies in the group. `Auto` only until the first node has started.
+    pub fn sharing(&self, group: &str) -> Sharing {
+        let own = |name: &str| {
+            self.group_settings(name)
+                .map_or(Sharing::Auto, ServerGroupSettings::sharing)
+        };
+        own(group).or_inherited(own(DEFAULT_GROUP))
     }
 
     /// The server group of a pool; `default` for an unknown pool.

@@ -30,7 +30,6 @@ impl Registry {
         let nodes = records.nodes.into_values().map(Entity::Node);
         let pools = records.pools.into_values().map(Entity::Pool);
         let servers = records.servers.into_values();
-        let (fixed, launched): (Vec<_>, Vec<_>) = servers.partition(|it| it.is_fixed());
         let tokens = records.tokens.into_values().map(Entity::Token);
         let grants = records.grants.into_values().map(Entity::Grant);
         let users = records.users.into_values().map(Entity::User);
@@ -47,12 +46,11 @@ impl Registry {
         std::iter::once(header)
             .chain(nodes)
             .chain(pools)
-            .chain(fixed.into_iter().map(|it| Entity::Endpoint(it.into())))
             .chain(tokens)
             .chain(grants)
             .chain(users)
             .chain(records.server_groups.into_values().map(Entity::ServerGroup))
-            .chain(launched.into_iter().map(Entity::Server))
+            .chain(servers.map(Entity::Server))
             .chain(sessions.map(|session| Entity::Session(Arc::unwrap_or_clone(session))))
             .chain(states.map(|state| Entity::SessionState(Arc::unwrap_or_clone(state))))
             .chain(statements.map(|statement| Entity::Statement(Arc::unwrap_or_clone(statement))))
@@ -229,10 +227,6 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
         Entity::Staged(part) => add_staged(records, part),
         Entity::Node(node) => insert(&mut records.nodes, node.node_id, node, "node"),
         Entity::Pool(pool) => insert(&mut records.pools, pool.name.clone(), pool, "pool"),
-        Entity::Endpoint(endpoint) => {
-            let name = endpoint.name.clone();
-            insert(&mut records.servers, name, endpoint.into(), "endpoint")
-        }
         Entity::Token(token) => insert(&mut records.tokens, token.id.clone(), token, "token"),
         Entity::Grant(record) => {
             let grant = record.grant.clone().unwrap_or_default();

@@ -76,9 +76,8 @@ impl Scenario for Applications {
                 "coordinator"
             } else {
                 let session = format!("s-{}", dice.below(self.sessions.into()) + 1);
-                let shown = cluster.any()?.session(&session).await;
-                let is_ready =
-                    shown.is_ok_and(|it| it.application.is_some_and(|it| it.id.is_some()));
+                let shown = cluster.any()?.server_of(&session).await;
+                let is_ready = shown.is_ok_and(|it| it["appId"].is_string());
                 // The session may have no driver process right now. Kill a coordinator instead.
                 match spark.kill_driver(&session) {
                     Ok(()) if is_ready => "driver",

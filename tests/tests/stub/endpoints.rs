@@ -103,10 +103,10 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
     until_running(api, "g", 1).await
 }
 
-/// Runs `libra admin endpoints …` against a coordinator.
+/// Runs `libra admin servers …` against a coordinator.
 async fn run_endpoints_command(coordinator: &Libra, arguments: &[&str]) -> Result<CommandOutput> {
     let address = format!("127.0.0.1:{}", coordinator.grpc());
-    let before = ["admin", "--endpoint", &address, "endpoints"];
+    let before = ["admin", "--endpoint", &address, "servers"];
     libra(&[&before, arguments].concat()).await
 }
 
@@ -158,6 +158,40 @@ async fn an_endpoint_is_added_with_its_own_slots_and_another_is_drained_and_remo
         .await?
         .expect(0)?;
     assert_eq!(api.session("a").await?.state, SessionState::Failed);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_pool_runs_on_the_addresses_of_its_group_with_its_sharing_level() -> Result<()> {
+    let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
+    let node = Libra::on(&first)
+        .set("spark.server-groups.etl.addresses", &second)
+        .set("spark.server-groups.etl.sharing", "per-user")
+        .start()
+        .await?;
+    let patch = node
+        .api
+        .request(reqwest::Method::PATCH, "pools/low-priority");
+    let body = serde_json::json!({"serverGroup": "etl"});
+    node.api.send(patch.json(&body)).await?.expect(&[200])?;
+    for (pool, session, address) in [
+        ("default", "default", &first),
+        ("low-priority", "default.etl@anonymous", &second),
+    ] {
+        let ended = node
+            .api
+            .run("default", &Submit::sql("SELECT 1").pool(pool), TIME_LIMIT)
+            .await?;
+        assert_eq!(
+            (ended.state, ended.session_id.as_str()),
+            (State::Succeeded, session)
+        );
+        assert_eq!(node.api.server_of(session).await?["id"], *address);
+    }
+    let refused = run_endpoints_command(&node, &["add", &second])
+        .await?
+        .expect(2)?;
+    assert!(refused.err.contains("etl, which has"), "{refused:?}");
     Ok(())
 }
 
@@ -465,7 +499,7 @@ async fn status_names_the_limit_of_sessions_that_applies_in_shared_mode() -> Res
     );
 
     // Without a login, the name in the request selects the user's session.
-    admin("settings set session.default per-user").await?;
+    admin("server-groups set default --sharing per-user").await?;
     for user in ["ann", "bob"] {
         let submit = Submit {
             user: Some(user.to_owned()),
@@ -484,7 +518,7 @@ async fn status_names_the_limit_of_sessions_that_applies_in_shared_mode() -> Res
             .contains("2 of 50 (limits.client-sessions)\n"))
     })
     .await?;
-    admin("settings set session.default shared").await?;
+    admin("server-groups set default --sharing shared").await?;
     let ended = node
         .api
         .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)

@@ -98,8 +98,8 @@ mod tests {
         let expected = json!({"minShare": "0", "maxRunning": "", "preemptAfterSeconds": "", "users": "a,b,c", "groups": ""});
         assert_eq!(parse::<PoolRecord>(line), Some(expected));
         assert_eq!(
-            parse::<ServerGroupSettings>("set --exclusive"),
-            Some(json!({"exclusive": "true"}))
+            parse::<ServerGroupSettings>("set --sharing per-user"),
+            Some(json!({"sharing": "per-user"}))
         );
         assert_eq!(parse::<PoolRecord>("set --weight="), None);
     }

@@ -18,7 +18,6 @@ mod client;
 mod confirm;
 mod diagnosis;
 mod doctor;
-mod endpoints;
 mod error;
 mod events;
 #[cfg(test)]
@@ -31,6 +30,7 @@ mod nodes;
 mod pools;
 mod rights;
 mod server_groups;
+mod servers;
 mod sessions;
 mod settings;
 mod statements;
@@ -144,9 +144,9 @@ enum AdminCommand {
     /// The groups of Spark servers: list, show, set, replace, remove.
     #[command(subcommand, arg_required_else_help = true)]
     ServerGroups(server_groups::ServerGroupsCommand),
-    /// The Spark Connect endpoints: list, promises, add, set, drain, undrain, remove.
+    /// The Spark servers: list, promises, add, set, drain, undrain, remove.
     #[command(subcommand, arg_required_else_help = true)]
-    Endpoints(endpoints::EndpointsCommand),
+    Servers(servers::ServersCommand),
     /// The locks of tables: list, release.
     #[command(subcommand, arg_required_else_help = true)]
     Locks(locks::LocksCommand),
@@ -244,7 +244,7 @@ async fn dispatch(
         AdminCommand::ServerGroups(command) => {
             server_groups::server_groups(client, sink, command).await
         }
-        AdminCommand::Endpoints(command) => endpoints::endpoints(client, sink, command).await,
+        AdminCommand::Servers(command) => servers::servers(client, sink, command).await,
         AdminCommand::Locks(command) => locks::locks(client, sink, command).await,
         AdminCommand::Settings(command) => settings::settings(client, sink, command).await,
         AdminCommand::Users(command) => users::users(client, sink, command).await,

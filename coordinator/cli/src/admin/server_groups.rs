@@ -7,7 +7,6 @@ use libra_proto::admin::{
     RemoveServerGroupRequest, ReplaceServersRequest, Server, ServerGroup, ServerGroupChange,
     ServerGroupKind, ServerGroupSettings, ServerState, SetServerGroupRequest,
 };
-use libra_proto::fields::FieldTable;
 use libra_proto::types::DEFAULT_GROUP;
 use serde::Serialize;
 
@@ -36,8 +35,7 @@ pub(super) enum ServerGroupsCommand {
     },
     /// Creates a server group, or changes the given values of an existing one.
     ///
-    /// Servers with other Spark settings are replaced. With settings, the group `default` launches its
-    /// servers instead of using those of spark.remote.
+    /// Servers with other Spark settings are replaced.
     Set(SetArguments),
     /// Replaces the shared and spare servers of a group with new ones.
     Replace {
@@ -49,7 +47,7 @@ pub(super) enum ServerGroupsCommand {
         #[command(flatten)]
         sure: SureArguments,
     },
-    /// Removes a server group that no pool names. `default` only loses its settings.
+    /// Removes a server group that no pool names. `default` gets the settings of the node's file instead.
     Remove {
         #[command(flatten)]
         group: GroupArguments,
@@ -126,8 +124,8 @@ pub(super) async fn server_groups(
             let request = RemoveServerGroupRequest { name: name.clone() };
             let changed = call!(client, &action, remove_server_group(request))?.changed;
             let done = match (changed, name == DEFAULT_GROUP) {
-                (false, _) => "has no settings to remove: nothing has changed",
-                (true, true) => "follows spark.remote or spark.launch again",
+                (false, _) => "has the settings of the file already: nothing has changed",
+                (true, true) => "has the settings of the file again",
                 (true, false) => "was removed",
             };
             sink.show(&Change::new(
@@ -246,7 +244,7 @@ fn group_row(group: &ServerGroup) -> Fields {
         .servers
         .iter()
         .filter(|it| it.state() == ServerState::Ready && !it.unreachable);
-    let settings = group.settings.as_ref();
+    let settings = group.settings.as_ref().filter(|it| !it.has_addresses);
     let failed = group.failed_starts.as_ref().map(|it| it.count);
     vec![
         ("SERVERGROUP", Cell::key(&group.name)),
@@ -272,7 +270,7 @@ fn facts(group: &ServerGroup) -> Vec<(&'static str, Cell)> {
     if let Some(it) = &group.settings {
         facts.push(("parked sessions", Cell::text(group.parked_sessions)));
         facts.extend(
-            ServerGroupSettings::text_fields()
+            it.shown_fields()
                 .map(|field| (field.label, Cell::text(field.text(it)))),
         );
         facts.extend(
@@ -293,7 +291,7 @@ fn facts(group: &ServerGroup) -> Vec<(&'static str, Cell)> {
     facts
 }
 
-fn server_row(server: &Server, now: DateTime<Utc>) -> Fields {
+pub(super) fn server_row(server: &Server, now: DateTime<Utc>) -> Fields {
     vec![
         ("SERVER", Cell::key(&server.id)),
         (
@@ -307,6 +305,7 @@ fn server_row(server: &Server, now: DateTime<Utc>) -> Fields {
         ("SINCE", Cell::number(age(server.since_ms, now))),
         ("SESSIONS", Cell::number(server.sessions)),
         ("RUNNING", Cell::number(server.running)),
+        ("SLOTS", Cell::number(server.slots)),
         ("WAITING", Cell::number(server.waiting)),
         ("REASON", Cell::text(&server.reason).optional()),
         ("LOCATION", Cell::text(&server.location).optional()),
@@ -314,7 +313,7 @@ fn server_row(server: &Server, now: DateTime<Utc>) -> Fields {
 }
 
 /// What holds a server up, each with the server's id.
-fn notes(server: &Server) -> impl Iterator<Item = (&String, Cell)> {
+pub(super) fn notes(server: &Server) -> impl Iterator<Item = (&String, Cell)> {
     let own = [
         ("waits for", &server.waits_for),
         ("will be replaced:", &server.outdated),

@@ -86,7 +86,6 @@ fn why_unused(name: &str, mode: &str) -> Option<&'static str> {
     match (name, mode) {
         ("session.max-sessions", "SHARED") => Some("limits.client-sessions limits the sessions"),
         ("limits.client-sessions", "ISOLATED") => Some("session.max-sessions limits the sessions"),
-        ("session.default", "ISOLATED") => Some("`default` is a session name like any other"),
         _ => None,
     }
 }

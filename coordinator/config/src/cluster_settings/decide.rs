@@ -5,12 +5,11 @@
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{
-    ChosenSetting, ChosenSettings, DefaultSession, Mode, PutSettings, RaiseFeatureLevel, Settings,
-    command,
+    ChosenSetting, ChosenSettings, Mode, PutSettings, RaiseFeatureLevel, Settings, command,
 };
 use libra_proto::types::FEATURE_LEVEL;
 
-use super::table::{DEFAULT_SESSION, MODE, SETTINGS, Setting, apply_settings, settings_of};
+use super::table::{MODE, SETTINGS, Setting, apply_settings, settings_of};
 use crate::{Config, Key};
 
 /// The settings that the registry stores.
@@ -52,26 +51,14 @@ impl RegistrySettings {
         (self.level < level).then_some(raise)
     }
 
-    /// Returns the command that stores `chosen` in the registry, if this changes anything. Some settings keep
-    /// their recorded value until somebody chooses one, or names them in `reset`.
-    fn put(
-        &self,
-        own: &Config,
-        chosen: ChosenSettings,
-        mode: Mode,
-        reset: &[&str],
-    ) -> Option<command::Kind> {
+    /// Returns the command that stores `chosen` in the registry, if this changes anything.
+    fn put(&self, own: &Config, chosen: ChosenSettings, mode: Mode) -> Option<command::Kind> {
         let version = self.settings.map_or(0, |settings| settings.version);
-        let mut settings = Settings {
+        let settings = Settings {
             version,
             mode: mode.into(),
             ..settings_of(&with_chosen(own, &chosen))
         };
-        let recorded = |name| self.settings.filter(|_| !reset.contains(&name));
-        if !chosen.values.contains_key(DEFAULT_SESSION) {
-            let recorded = recorded(DEFAULT_SESSION).map(|it| it.default_session());
-            settings.set_default_session(recorded.unwrap_or(own.usual_default_session()));
-        }
         let is_new = self.settings != Some(settings) || self.chosen.as_ref() != Some(&chosen);
         let put = PutSettings {
             settings: Some(settings),
@@ -92,11 +79,7 @@ impl RegistrySettings {
         let usual = Config::default();
         for Setting { name, read } in SETTINGS.iter().filter(|setting| setting.name != MODE) {
             let value = read(own);
-            let is_in_file = match *name {
-                DEFAULT_SESSION => own.session.default != DefaultSession::Unspecified,
-                _ => value != read(&usual),
-            };
-            if is_in_file {
+            if value != read(&usual) {
                 let from_file = true;
                 let setting = ChosenSetting { value, from_file };
                 chosen.values.entry((*name).to_owned()).or_insert(setting);
@@ -137,7 +120,7 @@ pub fn next_startup_command(own: &Config, known: &RegistrySettings) -> Option<co
         Some(settings) if !is_alone(own) => settings.mode(),
         Some(_) | None => own.session.mode,
     };
-    known.put(own, known.seeded(own), mode, &[])
+    known.put(own, known.seeded(own), mode)
 }
 
 /// Returns the next command for these changes of settings. Call this again after each command, until it returns `None`.
@@ -204,7 +187,7 @@ pub fn next_change_command(
             return Err(mistakes);
         }
     }
-    Ok(known.put(own, chosen, mode, &Vec::from_iter(values.into_keys())))
+    Ok(known.put(own, chosen, mode))
 }
 
 fn mistake(name: &str, value: Option<&str>, allowed: impl Into<String>) -> InvalidSetting {

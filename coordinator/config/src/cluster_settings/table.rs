@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 pub use libra_proto::admin::Setting as SettingView;
-use libra_proto::registry::{DefaultSession, Mode, RightsMode, SchedulingMode, Settings};
+use libra_proto::registry::{Mode, RightsMode, SchedulingMode, Settings};
 
-use crate::settings::{DEFAULT_SESSIONS, RIGHTS_MODES};
+use crate::settings::RIGHTS_MODES;
 use crate::{Config, Key, show_bytes};
 
 /// One setting of the cluster.
@@ -19,13 +19,8 @@ pub(super) struct Setting {
 /// The only setting that cannot change after the cluster was created.
 pub(super) const MODE: &str = "session.mode";
 
-/// What the session name `default` means. Its default depends on whether users log in. So the registry records the value
-/// once, and keeps it until somebody chooses another one.
-pub(super) const DEFAULT_SESSION: &str = "session.default";
-
 pub(super) const SETTINGS: &[Setting] = &[
     setting(MODE, |c| mode(c.session.mode)),
-    setting(DEFAULT_SESSION, default_session),
     setting("session.max-sessions", |c| {
         c.session.max_sessions.to_string()
     }),
@@ -101,8 +96,7 @@ pub fn is_fixed(name: &str) -> bool {
 /// Describes all settings of the cluster, for users. `effective` is the configuration that this node uses. `own` is the
 /// configuration from this node's file.
 pub fn views(effective: &Config, own: &Config) -> Vec<SettingView> {
-    let mut usual = Config::default();
-    usual.session.default = own.usual_default_session();
+    let usual = Config::default();
     let view = |setting: &Setting| {
         let key = Key::find(setting.name);
         let (default_value, own_value) = ((setting.read)(&usual), (setting.read)(own));
@@ -150,7 +144,6 @@ pub fn settings_of(config: &Config) -> Settings {
         rights: config.security.rights.into(),
         running_batches: config.batches.max_running,
         uploaded_bytes: config.batches.upload_bytes,
-        default_session: config.session.default.into(),
         reuse_results: config.results.reuse,
     }
 }
@@ -158,7 +151,6 @@ pub fn settings_of(config: &Config) -> Settings {
 /// Copies the settings that the registry uses into a configuration: the reverse of [`settings_of`].
 pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
-    config.session.default = settings.default_session();
     config.results.reuse = settings.reuse_results;
     config.scheduler.slots = settings.slots;
     config.scheduler.max_queued = settings.max_queued;
@@ -186,15 +178,6 @@ fn mode(mode: Mode) -> String {
         Mode::Isolated => "ISOLATED",
     }
     .to_owned()
-}
-
-fn default_session(config: &Config) -> String {
-    let value = match config.session.default {
-        DefaultSession::Unspecified => config.usual_default_session(),
-        chosen => chosen,
-    };
-    let found = DEFAULT_SESSIONS.iter().find(|(_, it)| *it == value);
-    found.map_or("", |(word, _)| word).to_owned()
 }
 
 fn scheduling(mode: SchedulingMode) -> String {
@@ -227,7 +210,6 @@ mod tests {
             "session.mode" => "ISOLATED",
             "spark.scheduler.mode" => "FIFO",
             "rights" => "report",
-            DEFAULT_SESSION => "per-user",
             "results.reuse" => "false",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
@@ -245,8 +227,7 @@ mod tests {
             let mut config = Config::default();
             assert_eq!(
                 Some((setting.read)(&config).as_str()),
-                key.default
-                    .or((setting.name == DEFAULT_SESSION).then_some("shared")),
+                key.default,
                 "{}",
                 setting.name
             );

@@ -1,13 +1,13 @@
 //! The section `spark`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 
 use libra_config_derive::Section;
 use libra_proto::registry::{SchedulingMode, ServerGroupSettings};
 use libra_proto::secrets;
-use libra_proto::types::is_job_property;
+use libra_proto::types::{DEFAULT_GROUP, is_job_property};
 
 use crate::catalog::Catalog;
 use crate::declaration::Stored;
@@ -22,7 +22,7 @@ pub const REDACTION_KEY: &str = "spark.redaction.regex";
 #[derive(Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "spark")]
 pub struct Spark {
-    /// Spark Connect endpoints, for the first start; later changes: `libra admin endpoints`.
+    /// Spark Connect endpoints, for the first start; later changes: `libra admin servers`.
     ///
     /// Never empty.
     #[key(default = r#"["sc://127.0.0.1:15002"]"#, list = remotes)]
@@ -42,9 +42,28 @@ pub struct Spark {
     pub catalog: Catalog,
     #[key(section)]
     pub launch: Launch,
-    /// `spark.server-groups`, by name. They seed the registry.
+    /// `spark.server-groups`, by name, as given. `of_file` completes the group `default`.
     #[key(skip)]
     pub server_groups: BTreeMap<String, ServerGroupSettings>,
+    /// The names of the fields that are given for the group `default`.
+    #[key(skip)]
+    pub fields_of_default_group: BTreeSet<&'static str>,
+    /// The addresses of the other groups, by group. Those of `default` are in `remote`.
+    #[key(skip)]
+    pub addresses: BTreeMap<String, Vec<Remote>>,
+}
+
+impl Spark {
+    /// The addresses of all fixed servers, each with its group.
+    pub fn fixed_servers(&self) -> impl Iterator<Item = (&str, &Remote)> {
+        let others = self
+            .addresses
+            .iter()
+            .map(|(name, all)| (name.as_str(), all));
+        std::iter::once((DEFAULT_GROUP, &self.remote))
+            .chain(others)
+            .flat_map(|(name, all)| all.iter().map(move |it| (name, it)))
+    }
 }
 
 impl fmt::Debug for Spark {
@@ -58,7 +77,8 @@ impl fmt::Debug for Spark {
             .field("catalog", &self.catalog)
             .field("launch", &self.launch)
             .field("server_groups", &self.server_groups.keys())
-            .finish()
+            .field("addresses", &self.addresses)
+            .finish_non_exhaustive()
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_config_derive::Section;
-use libra_proto::registry::{DefaultSession, Mode};
+use libra_proto::registry::Mode;
 use libra_proto::types::{MAX_STATEMENT_BYTES, PoolName};
 
 use crate::declaration::Stored;
@@ -22,11 +22,6 @@ pub struct Session {
     /// Never unspecified.
     #[key(default = "SHARED", one = |v| word(v, &[("SHARED", Mode::Shared), ("ISOLATED", Mode::Isolated)]))]
     pub mode: Mode,
-    /// Whose session `default` is in SHARED mode: shared or per-user; default: per-user if users log in.
-    ///
-    /// Unspecified if the node's configuration does not set it.
-    #[key(one = |v| word(v, &DEFAULT_SESSIONS))]
-    pub default: DefaultSession,
     /// Maximum number of open sessions in the whole cluster; SHARED mode has limits.client-sessions instead.
     #[key(default = "10", one = |v| whole(v, 1, 1_000_000))]
     pub max_sessions: u32,
@@ -36,12 +31,6 @@ pub struct Session {
     #[key(name = "timeout-minutes", default = "30", one = idle_timeout)]
     pub idle_timeout: Option<Duration>,
 }
-
-/// The values of `libra.session.default`.
-pub(crate) const DEFAULT_SESSIONS: [(&str, DefaultSession); 2] = [
-    ("shared", DefaultSession::Shared),
-    ("per-user", DefaultSession::PerUser),
-];
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.scheduler")]

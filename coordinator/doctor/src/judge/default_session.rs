@@ -1,55 +1,61 @@
-//! Checks the setting `session.default`.
+//! Checks the server groups in which all users share the session `default`.
 
-use libra_proto::admin::{DiagnoseResponse, ServerGroup};
+use libra_proto::admin::{DiagnoseResponse, ServerGroup, ServerGroupSettings};
+use libra_proto::registry::Sharing;
+use libra_proto::types::DEFAULT_GROUP;
 
-use super::{Check, Facts, Findings, Severity, listed};
+use super::{Check, Facts, Findings, Severity};
 
-const KEY: &str = "libra.session.default";
-const SET: &str = "libra admin settings set session.default";
-
-/// Looks at one node only, because the setting belongs to the cluster.
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     // Nodes that lag may have an old value.
     let diagnoses = facts.diagnosed().map(|(_, diagnosis)| diagnosis);
-    let Some(newest) = diagnoses.max_by_key(|diagnosis| diagnosis.settings_version) else {
-        return;
-    };
-    if in_force(newest, "libra.session.mode") != "SHARED" || in_force(newest, KEY) != "shared" {
-        return;
-    }
-    let groups = facts
+    let newest = diagnoses.max_by_key(|diagnosis| diagnosis.settings_version);
+    let has_rights = newest.is_some_and(|it| in_force(it, "libra.rights") == "on");
+    let default = facts
         .server_groups
         .iter()
-        .filter(|it| can_use_several_servers(it));
-    let groups: Vec<_> = groups.map(|it| &it.name).collect();
-    if !groups.is_empty() {
-        findings.add(
-            Check::Servers,
-            Severity::Note,
-            None,
-            format!(
-                "all users share the session `default`, and a session uses one server: its statements get nothing from \
-                 further servers of the server group {}",
-                listed(groups)
-            ),
-            format!("nothing, if other clients use these servers; otherwise: {SET} per-user"),
-        );
-    }
-    if in_force(newest, "libra.rights") == "on" {
-        findings.add(
-            Check::Settings,
-            Severity::Problem,
-            None,
-            "rights are on, but session.default is shared: with a temporary view, USE or SET, any user can change \
-             the answers that others get in the session `default`",
-            format!("give each user a session of their own: {SET} per-user"),
-        );
+        .find(|it| it.name == DEFAULT_GROUP);
+    let of_default = default.map_or(Sharing::Auto, own_level);
+    for group in &facts.server_groups {
+        let (name, level) = (&group.name, own_level(group));
+        let cure = format!("libra admin server-groups set {name} --sharing per-user");
+        if level.or_inherited(of_default) == Sharing::Shared && can_use_several_servers(group) {
+            findings.add(
+                Check::Servers,
+                Severity::Note,
+                None,
+                format!(
+                    "all users share the session `default`, and a session uses one server: its statements get nothing \
+                     from further servers of the server group {name}"
+                ),
+                format!("nothing, if other clients use these servers; otherwise: {cure}"),
+            );
+        }
+        if level == Sharing::Shared && has_rights {
+            findings.add(
+                Check::Settings,
+                Severity::Problem,
+                None,
+                format!(
+                    "rights are on, but the sharing level is shared in the server group {name}: with a temporary view, \
+                     USE or SET, any user can change the answers that others get in the session `default`"
+                ),
+                format!("give each user a session of their own: {cure}"),
+            );
+        }
     }
 }
 
+fn own_level(group: &ServerGroup) -> Sharing {
+    group
+        .settings
+        .as_ref()
+        .map_or(Sharing::Auto, ServerGroupSettings::sharing)
+}
+
 fn can_use_several_servers(group: &ServerGroup) -> bool {
-    let max = group.settings.as_ref().map(|it| u64::from(it.max));
-    !group.pools.is_empty() && max.unwrap_or(group.servers.len() as u64) > 1
+    let launched = group.settings.as_ref().filter(|it| !it.has_addresses);
+    !group.pools.is_empty() && launched.map_or(group.servers.len(), |it| it.max as usize) > 1
 }
 
 /// The value of a setting in the cluster; empty if the node does not know it.

@@ -114,7 +114,7 @@ fn pins(server: &Server) -> String {
 
 fn how_to_unpin(group: &ServerGroup, id: &str) -> String {
     let force = if id.starts_with("sc://") {
-        format!("endpoints remove {id}")
+        format!("servers remove {id}")
     } else {
         format!("server-groups replace {}", group.name)
     };

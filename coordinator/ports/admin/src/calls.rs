@@ -165,12 +165,14 @@ calls! {
             services.servers.replace_servers(caller, &id("name", &request.name)?, request.force).await?;
         here changes Admin remove_server_group(RemoveServerGroupRequest) -> RemoveServerGroupResponse =
             RemoveServerGroupResponse { changed: services.servers.remove_server_group(caller, &id("name", &request.name)?).await? };
-        here reads Observer list_endpoints(ListEndpointsRequest) -> ListEndpointsResponse =
-            ListEndpointsResponse { endpoints: services.servers.endpoints(caller).await? };
-        here changes Admin add_endpoint(AddEndpointRequest) -> AddEndpointResponse;
-        here changes Admin change_endpoint(ChangeEndpointRequest) -> ChangeEndpointResponse;
-        here changes Admin remove_endpoint(RemoveEndpointRequest) -> RemoveEndpointResponse =
-            RemoveEndpointResponse { warnings: services.servers.remove_endpoint(caller, &request.name, request.force).await? };
+        here reads Observer list_servers(ListServersRequest) -> ListServersResponse =
+            ListServersResponse { servers: services.servers.servers(caller).await? };
+        here changes Admin add_server(AddServerRequest) -> ChangeServerResponse =
+            services.servers.add_server(caller, request).await?;
+        here changes Admin change_server(ChangeServerRequest) -> ChangeServerResponse =
+            services.servers.change_server(caller, request).await?;
+        here changes Admin remove_server(RemoveServerRequest) -> RemoveServerResponse =
+            services.servers.remove_server(caller, request).await?;
         here diagnoses Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
         here reads Observer list_locks(ListLocksRequest) -> ListLocksResponse =
             ListLocksResponse { locks: services.servers.locks(caller).await? };

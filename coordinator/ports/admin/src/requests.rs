@@ -379,44 +379,6 @@ impl AdminService {
             .await?)
     }
 
-    pub(super) async fn add_endpoint(
-        &self,
-        caller: &Caller,
-        request: AddEndpointRequest,
-    ) -> Result<AddEndpointResponse, Failure> {
-        let (connection, slots) = (request.connection, request.slots);
-        let adding = self
-            .services
-            .servers
-            .add_endpoint(caller, &connection, slots);
-        let (endpoint, changed) = adding.await?;
-        let endpoint = Some(endpoint);
-        Ok(AddEndpointResponse { endpoint, changed })
-    }
-
-    pub(super) async fn change_endpoint(
-        &self,
-        caller: &Caller,
-        request: ChangeEndpointRequest,
-    ) -> Result<ChangeEndpointResponse, Failure> {
-        let (slots, draining) = (request.slots, request.draining);
-        let services = &self.services;
-        let changing = services
-            .servers
-            .change_endpoint(caller, &request.name, slots, draining);
-        let (endpoint, changed) = changing.await?;
-        let stays = if endpoint.draining {
-            services.sessions.blocked_sessions(&endpoint.name)
-        } else {
-            Vec::new()
-        };
-        Ok(ChangeEndpointResponse {
-            endpoint: Some(endpoint),
-            changed,
-            stays,
-        })
-    }
-
     pub(super) async fn list_promises(
         &self,
         caller: &Caller,

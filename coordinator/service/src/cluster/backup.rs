@@ -235,7 +235,6 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
         }
         Some(
             Entity::Node(_)
-            | Entity::Endpoint(_)
             | Entity::Request(_)
             | Entity::Staged(_)
             | Entity::SessionState(_)

@@ -11,7 +11,7 @@ use libra_actors::session::Plugin;
 use libra_config::{Address, Config, DeployMode, Key};
 use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis, FsyncDiagnosis,
-    LeaseDiagnosis, PluginState, RaftDiagnosis, SettingDiagnosis, TaskReaper,
+    LeaseDiagnosis, PluginState, RaftDiagnosis, Reachable, SettingDiagnosis, TaskReaper,
 };
 use libra_raft::registry::{FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
@@ -160,12 +160,17 @@ impl ClusterService {
                 Vec::new()
             };
             let defect = options.endpoints.defect(&name);
+            let reachable = match options.endpoints.is_up(&name) {
+                Some(true) => Reachable::Yes,
+                Some(false) => Reachable::No,
+                None => Reachable::Unknown,
+            };
             EndpointDiagnosis {
                 cure: defect.as_ref().map_or("", |it| it.cure).to_owned(),
                 problem: defect.map(|it| it.problem).unwrap_or_default(),
                 pools_without_read_limit,
                 lacks_token: self.lacks_token(&name),
-                reachable: self.servers.shown_endpoint(&name).reachable,
+                reachable: reachable.into(),
                 pool_interceptor: state.into(),
                 reads_stale_files: plugin.as_ref().is_some_and(|it| it.reads_stale_files),
                 loses_concurrent_writes: plugin

@@ -1,18 +1,14 @@
 //! The rules of `libra_config::cluster_settings`, together with a registry that applies their commands.
 
+use libra_config::Config;
 use libra_config::cluster_settings::{
     InvalidSetting, next_change_command, next_startup_command, settings_of,
 };
-use libra_config::{Authentication, Config};
-use libra_proto::registry::{
-    Command, DefaultSession, Mode, NodeRecord, RegisterNode, applied, command,
-};
+use libra_proto::registry::{Command, Mode, NodeRecord, RegisterNode, applied, command};
 use libra_proto::types::{FEATURE_LEVEL, NodeId};
 use libra_raft::registry::Registry;
 
 use crate::registry::stored_settings;
-
-const DEFAULT_SESSION: &str = "session.default";
 
 /// A registry that applies commands at once.
 #[derive(Default)]
@@ -120,7 +116,6 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
     alone.session.max_sessions = 50;
     alone.scheduler.slots = 5;
     alone.session.mode = Mode::Isolated;
-    alone.session.default = DefaultSession::PerUser;
     alone.results.reuse = false;
     cluster.start(&alone);
     assert_eq!(
@@ -145,40 +140,6 @@ fn a_cluster_of_one_follows_its_file_in_what_no_command_has_set() {
     );
     assert_eq!(cluster.change(&alone, &[("scheduler.slots", None)]), []);
     assert_eq!(cluster.effective_config(&alone).scheduler.slots, 7);
-}
-
-#[test]
-fn a_new_cluster_has_a_default_session_for_each_user_if_users_log_in() {
-    use DefaultSession::{PerUser, Shared};
-    let recorded = |cluster: &Cluster| cluster.0.default_session();
-    for open in [node(1), Config::default()] {
-        let mut with_login = open.clone();
-        with_login.security.authentication = Some(vec![Authentication::Token]);
-        let mut cluster = Cluster::default();
-        cluster.start(&open);
-        assert_eq!(recorded(&cluster), Shared);
-        cluster.start(&with_login);
-        assert_eq!(recorded(&cluster), Shared, "it is recorded, not derived");
-        assert_eq!(cluster.change(&with_login, &[(DEFAULT_SESSION, None)]), []);
-        assert_eq!(recorded(&cluster), PerUser);
-
-        let mut cluster = Cluster::default();
-        cluster.start(&with_login);
-        assert_eq!(recorded(&cluster), PerUser);
-        assert_eq!(cluster.change(&open, &[("scheduler.slots", Some("3"))]), []);
-        assert_eq!(recorded(&cluster), PerUser);
-        assert_eq!(
-            cluster.change(&open, &[(DEFAULT_SESSION, Some("shared"))]),
-            []
-        );
-        cluster.start(&with_login);
-        assert_eq!(recorded(&cluster), Shared);
-
-        with_login.session.default = Shared;
-        let mut cluster = Cluster::default();
-        cluster.start(&with_login);
-        assert_eq!(recorded(&cluster), Shared, "the file says so");
-    }
 }
 
 #[test]

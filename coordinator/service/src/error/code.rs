@@ -58,7 +58,7 @@ table! {
         "`libra admin pools list` shows the pools";
     /// There is no endpoint with this name, or it takes no new sessions.
     EndpointNotFound: "endpoint-not-found", 404, "No such Spark endpoint",
-        "`libra admin endpoints list` shows the endpoints, and which of them are drained";
+        "`libra admin servers list` shows the endpoints, and which of them are drained";
     MetricNotFound: "metric-not-found", 404, "No such metric";
     NotFound: "not-found", 404, "No such path";
     MethodNotAllowed: "method-not-allowed", 405, "The path does not support this method";
@@ -139,7 +139,7 @@ table! {
     NoIdentityProvider: "no-identity-provider", 503, "The identity provider does not answer",
         "the log of that node says why; a token can be used meanwhile";
     NoEndpoint: "no-endpoint", 503, "No Spark endpoint takes new sessions",
-        "`libra admin endpoints list` shows the endpoints, and which of them are drained";
+        "`libra admin servers list` shows the endpoints, and which of them are drained";
     /// The Spark server accepts connections, but runs nothing.
     SparkStopped: "spark-stopped", 409, "Spark has stopped",
         "restart that Spark Connect server: its process is there, but its SparkContext is not";
@@ -187,7 +187,7 @@ table! {
         "close its sessions first (libra admin sessions list --spark), or add --force";
     /// The cluster needs at least one endpoint.
     LastEndpoint: "last-endpoint", 409, "The endpoint is the last one",
-        "add another endpoint first: libra admin endpoints add";
+        "add another endpoint first: libra admin servers add";
     ServerGroupNotFound: "server-group-not-found", 404, "No such server group",
         "libra admin server-groups list shows the groups";
     ServerGroupInUse: "server-group-in-use", 409, "The server group is in use",

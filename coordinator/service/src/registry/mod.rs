@@ -14,8 +14,8 @@ use async_trait::async_trait;
 use libra_actors::ports::{ChangeFeed, Feed, Proposed, RegistryPort, Retirable, SessionView};
 use libra_config::cluster_settings::{RegistrySettings, SettingsSource};
 use libra_proto::registry::{
-    Applied, Command, EndpointRecord, NodeRecord, PoolRecord, ResultManifest, Settings,
-    StatementRecord, applied, command,
+    Applied, Command, NodeRecord, PoolRecord, ResultManifest, Settings, StatementRecord, applied,
+    command,
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
@@ -181,11 +181,6 @@ impl RaftRegistry {
             let wanted = leaves && is_idle && !session.has_state && session.state().is_live();
             wanted.then(|| (session.session_id.clone(), session.epoch))
         })
-    }
-
-    /// The fixed servers in the registry.
-    pub fn endpoints(&self) -> Vec<EndpointRecord> {
-        self.view(|registry| registry.fixed_servers().cloned().map(Into::into).collect())
     }
 
     /// The cluster's settings in the registry.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use libra_proto::registry::{
     ClientConnection, ClientSession, ClonedSession, CreateSession, Incarnation, LivySession, Mode,
-    ResetSession, SessionRecord, SessionState, SessionStateRecord, ThriftSession, TouchSession,
-    command,
+    ResetSession, SessionRecord, SessionState, SessionStateRecord, Sharing, ThriftSession,
+    TouchSession, command,
 };
 use libra_proto::types::{SessionId, UserName};
 use tokio::time::{Instant, timeout_at};
@@ -167,7 +167,6 @@ impl SessionService {
         new: NewClientSession,
     ) -> Result<CreateSession, ServiceError> {
         let is_shared = self.mode(caller).await? != Mode::Isolated;
-        let idle = self.client_idle_timeout(is_shared);
         let config = self.core.config();
         // A call that only wakes its session need not name a pool.
         let live = self.client_session(id).filter(|it| it.state().is_live());
@@ -175,23 +174,32 @@ impl SessionService {
             || self.pools.group_for(caller, &new.pool),
             |it| it.group().to_owned(),
         );
-        let is_exclusive = self.servers.is_exclusive(&group);
-        let errors = check_client_conf(&new.conf, is_exclusive.then_some(&config.spark));
+        let (sharing, idle) = (
+            self.servers.sharing(&group),
+            self.client_idle_timeout(&group),
+        );
+        let chooses_launch = sharing == Sharing::ServerPerSession;
+        let errors = check_client_conf(&new.conf, chooses_launch.then_some(&config.spark));
         if !errors.is_empty() {
             return Err(ServiceError::invalid_fields(errors));
         }
         self.rights.check_locked_settings(caller, new.conf.keys())?;
         let user = &caller.user;
         let mut create = self.create_command(id.to_string(), user, &group, new.conf, idle)?;
-        let host = if new.thrift.is_some() && is_exclusive {
-            Some(host_of_thrift_session(&group, &mut create.conf)?)
+        let host = if sharing == Sharing::ServerPerUser {
+            Some(self.own_default(caller, &group).await?)
+        } else if new.thrift.is_some() && chooses_launch {
+            let (name, conf) = host_of_thrift_session(&group, &mut create.conf)?;
+            Some(self.host_session(caller, &name, &group, conf).await?)
+        } else if let Some(name) = new.host.filter(|_| !is_shared) {
+            Some(
+                self.host_session(caller, &name, &group, BTreeMap::new())
+                    .await?,
+            )
         } else {
-            new.host
-                .filter(|_| !is_shared)
-                .map(|host| (host, BTreeMap::new()))
+            None
         };
-        if let Some((host, conf)) = host {
-            let host = self.host_session(caller, &host, &group, conf).await?;
+        if let Some(host) = host {
             (create.endpoint, create.server_group) = (host.endpoint, host.server_group);
             create.application = None;
         }
@@ -231,12 +239,13 @@ impl SessionService {
         Ok(create)
     }
 
-    /// The idle timeout of a client's session; `None` = none. `is_shared`: whether the cluster runs in SHARED mode.
-    pub(crate) fn client_idle_timeout(&self, is_shared: bool) -> Option<Duration> {
-        let least = if is_shared {
-            MIN_SHARED_IDLE_TIMEOUT
-        } else {
-            Duration::ZERO
+    /// The idle timeout of a client's session in the server group; `None` = none.
+    pub(crate) fn client_idle_timeout(&self, group: &str) -> Option<Duration> {
+        let least = match self.servers.sharing(group) {
+            Sharing::Auto | Sharing::Shared | Sharing::PerUser => MIN_SHARED_IDLE_TIMEOUT,
+            Sharing::PerSession | Sharing::ServerPerUser | Sharing::ServerPerSession => {
+                Duration::ZERO
+            }
         };
         self.core
             .config()

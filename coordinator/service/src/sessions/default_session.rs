@@ -1,4 +1,4 @@
-//! The session `default` in SHARED mode. The setting `session.default` says whether all users share it, or each user
+//! The session `default` in SHARED mode. The sharing level says whether all users share it, or each user
 //! has their own. In the registry, Ann's own has the id `default@ann`.
 //!
 //! Each further server group has a `default` of its own, such as `default.bi`. The pool of a statement selects it.
@@ -6,23 +6,28 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use libra_proto::registry::{CreateSession, DefaultSession, SessionState, Submit, command};
+use libra_proto::registry::{CreateSession, SessionRecord, SessionState, Submit, command};
 use libra_proto::types::{DEFAULT_GROUP, SessionId, UserName};
 use libra_raft::registry::{Registry, SHARED_SESSION, default_session_name};
 
 use crate::sessions::names::{name_for, names_default, session_id_of};
 use crate::{Caller, ErrorCode, ServiceError, SessionService, SessionSnapshot};
 
+fn own_default_id(caller: &Caller, group: &str) -> Result<SessionId, ServiceError> {
+    session_id_of(&caller.user, &default_session_name(group))
+        .ok_or_else(|| ServiceError::internal("a session has no valid id"))
+}
+
 impl SessionService {
-    /// Whether each user has a session `default` of their own.
-    pub fn has_default_per_user(&self) -> bool {
-        self.core.view(Registry::default_session) == DefaultSession::PerUser
+    /// Whether each user has a session `default` of their own in the server group.
+    pub fn has_default_per_user(&self, group: &str) -> bool {
+        self.core.view(|it| it.has_default_per_user(group))
     }
 
     /// Whether a statement of this server group can be sent to `id`. Callers without a login see the registry's id of
     /// their own `default`.
     pub(crate) fn means_default(&self, caller: &Caller, id: &SessionId, group: &str) -> bool {
-        let name = if self.has_default_per_user() {
+        let name = if self.has_default_per_user(group) {
             name_for(&caller.user, id.as_str())
         } else {
             id.as_str()
@@ -67,6 +72,27 @@ impl SessionService {
         }
     }
 
+    /// The caller's own `default` in the group. Creates it if it is not live.
+    pub(crate) async fn own_default(
+        &self,
+        caller: &Caller,
+        group: &str,
+    ) -> Result<SessionRecord, ServiceError> {
+        let id = own_default_id(caller, group)?;
+        self.until_closed(&id, caller.leader_deadline()).await;
+        if self.is_live(&id) {
+            self.touch_client_session(&id).await;
+        } else if let Some(create) = self.default_session_command(caller, group)? {
+            let create = command::Kind::CreateSession(create);
+            match self.core.propose(caller, create).await {
+                Err(error) if error.code != ErrorCode::SessionTaken => return Err(error),
+                _ => {}
+            }
+        }
+        self.client_session(&id)
+            .ok_or_else(|| ServiceError::unknown_session(&id))
+    }
+
     /// Directs the statement to the session that `default` means for the caller now.
     pub(crate) fn send_to_default(
         &self,
@@ -87,7 +113,7 @@ impl SessionService {
     }
 
     /// The command that creates the caller's `default`. `None` for the shared session of the group `default`, which the
-    /// nodes keep open, unless it is missing after a change of `session.default`.
+    /// nodes keep open, unless it is missing after a change of the sharing level.
     fn default_session_command(
         &self,
         caller: &Caller,
@@ -99,23 +125,21 @@ impl SessionService {
             session
                 .is_none_or(|it| matches!(it.state(), SessionState::Closing | SessionState::Closed))
         };
-        let (id, user, timeout) = match self.core.view(|it| (it.default_session(), is_missing(it)))
+        let (id, user, timeout) = if self.has_default_per_user(group) {
+            let id = own_default_id(caller, group)?;
+            (
+                id.into(),
+                caller.user.clone(),
+                self.client_idle_timeout(group),
+            )
+        } else if group != DEFAULT_GROUP
+            || self
+                .core
+                .view(|it| it.has_shared_session() && is_missing(it))
         {
-            (DefaultSession::PerUser, _) => {
-                let id = session_id_of(&caller.user, &name);
-                let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
-                (
-                    id.into(),
-                    caller.user.clone(),
-                    self.client_idle_timeout(true),
-                )
-            }
-            (kind, is_missing)
-                if group != DEFAULT_GROUP || kind == DefaultSession::Shared && is_missing =>
-            {
-                (name, UserName::anonymous(), Some(Duration::ZERO))
-            }
-            (DefaultSession::Shared | DefaultSession::Unspecified, _) => return Ok(None),
+            (name, UserName::anonymous(), Some(Duration::ZERO))
+        } else {
+            return Ok(None);
         };
         self.create_command(id, &user, group, BTreeMap::new(), timeout)
             .map(Some)

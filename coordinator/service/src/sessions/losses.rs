@@ -10,8 +10,6 @@ use libra_proto::registry::{SessionRecord, SessionStateRecord, StatementRecord};
 use libra_proto::types::{CACHE_OBJECT, JobId, LOST_OBJECT};
 use libra_raft::registry::Registry;
 
-use crate::SessionService;
-
 /// The plug-in puts this before a value whose key is in its shared folder.
 const ENCRYPTED: &str = "encrypted:";
 
@@ -121,13 +119,4 @@ pub(crate) fn blocked_sessions(
         })
     });
     blocked.collect()
-}
-
-impl SessionService {
-    /// The sessions that do not leave a server, because they would lose something.
-    pub fn blocked_sessions(&self, endpoint: &str) -> Vec<BlockedSession> {
-        let config = self.core.config();
-        self.core
-            .view(|registry| blocked_sessions(registry, &config, endpoint))
-    }
 }

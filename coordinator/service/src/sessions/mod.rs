@@ -18,7 +18,8 @@ use libra_proto::admin;
 use libra_proto::registry::{
     CloseSession, CreateSession, Mode, SessionRecord, SessionState, applied, command,
 };
-use libra_proto::types::{NodeId, SessionId, UserName, stored_group};
+use libra_proto::secrets::redact;
+use libra_proto::types::{DEFAULT_GROUP, NodeId, SessionId, UserName, stored_group};
 use libra_raft::registry::{Registry, SHARED_SESSION, is_shared_default, session_key};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -182,6 +183,30 @@ impl SessionService {
         Ok(session)
     }
 
+    /// Reads the server on which a session runs. Only admins and viewers learn about its other sessions.
+    ///
+    /// # Errors
+    /// As [`Self::session`], and when the session has no server now.
+    pub async fn server_of_session(
+        &self,
+        caller: &Caller,
+        id: &SessionId,
+    ) -> Result<admin::Server, ServiceError> {
+        let record = self.session(caller, id).await?.server.ok_or_else(|| {
+            let message = format!("session `{id}` has no server now");
+            ServiceError::new(ErrorCode::EndpointNotFound, message)
+        })?;
+        let mut server = self.servers.shown_server(&record);
+        // Operators hear only of a long wait. The session's user hears of it at once.
+        server.waits_for = redact(record.waits_for()).into_owned();
+        if caller.may_observe().is_err() {
+            server.pinned_by.clear();
+            server.reason.clear();
+            server.location.clear();
+        }
+        Ok(server)
+    }
+
     fn is_live(&self, id: &SessionId) -> bool {
         self.core.view(|registry| {
             let session = registry.session(id);
@@ -326,7 +351,7 @@ impl SessionService {
                 if error.code == ErrorCode::SessionNotFound
                     && !as_operator
                     && id.as_str() == SHARED_SESSION
-                    && self.has_default_per_user() =>
+                    && self.has_default_per_user(DEFAULT_GROUP) =>
             {
                 return caller.may_run();
             }

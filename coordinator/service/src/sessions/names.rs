@@ -5,7 +5,7 @@
 
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{SessionId, UserName};
-use libra_raft::registry::{Registry, SHARED_SESSION, is_shared_default};
+use libra_raft::registry::{Registry, SHARED_SESSION, group_of_default, is_shared_default};
 use uuid::Uuid;
 
 use crate::{Caller, SessionService};
@@ -84,8 +84,8 @@ impl SessionService {
         is_candidate: impl Fn(&SessionRecord) -> bool,
     ) -> SessionId {
         if self.core.view(|registry| names_default(registry, name)) {
-            let own =
-                session_id_of(caller.user(), name.as_str()).filter(|_| self.has_default_per_user());
+            let own = session_id_of(caller.user(), name.as_str())
+                .filter(|_| self.has_default_per_user(group_of_default(name.as_str())));
             return own.unwrap_or_else(|| name.clone());
         }
         let own = caller

@@ -207,7 +207,7 @@ fn handle_report(
     match (known.state(), report.phase) {
         (ServerState::Ending, DriverPhase::Ended) if is_admitted => {
             let id = known.id.clone();
-            let remove = command::Kind::RemoveServer(RemoveServer { id });
+            let remove = command::Kind::RemoveServer(RemoveServer { id, force: false });
             (false, Some(remove))
         }
         (ServerState::Ending | ServerState::Unspecified, _) => (false, None),

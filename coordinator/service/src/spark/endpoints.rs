@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use libra_actors::spark::{CallObserver, Endpoint, EndpointError, Unusable};
 use libra_config::Config;
-use libra_proto::registry::{Driver, EndpointRecord, Members, Mode, ServerRecord, ServerState};
-use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parked_endpoint};
+use libra_proto::registry::{Driver, Members, ServerRecord, ServerState};
+use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parked_endpoint, stored_group};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
@@ -19,7 +19,7 @@ use crate::ErrorCode;
 use crate::spark::plugin_state::PluginState;
 
 /// The id of each fixed server begins with this.
-pub(super) const FIXED_PREFIX: &str = "sc://";
+const FIXED_PREFIX: &str = "sc://";
 /// Parameters of a connection string that contain no secrets. All other parameters are HTTP headers, which may contain
 /// secrets.
 const PUBLIC_PARAMETERS: [&str; 4] = ["use_ssl", "user_id", "user_agent", "grpc_max_message_size"];
@@ -33,8 +33,6 @@ struct Inner {
     raft: Handle,
     /// The endpoints in this node's configuration file, in the order of the file.
     own: Vec<Endpoint>,
-    /// Whether `spark.launch.master` is set.
-    has_master: bool,
     admins: Members,
     observer: Option<Arc<dyn CallObserver>>,
     /// What the plug-ins must know, by server group.
@@ -123,7 +121,6 @@ impl Endpoints {
         Self(Arc::new(Inner {
             raft,
             own,
-            has_master: config.spark.launch.master.is_some(),
             admins: config.security.admins.clone(),
             observer,
             states: Mutex::default(),
@@ -133,18 +130,11 @@ impl Endpoints {
         }))
     }
 
-    /// Whether new sessions of the group `default` go to fixed servers.
-    pub fn uses_fixed_servers(&self, registry: &Registry) -> bool {
-        let is_isolated = registry
-            .settings()
-            .is_some_and(|it| it.mode() == Mode::Isolated);
-        registry.group_settings(DEFAULT_GROUP).is_none() && !(self.0.has_master && is_isolated)
-    }
-
     /// The shared servers that have an address. Fixed servers are left out if nothing uses them any more.
     pub fn names(&self) -> Vec<String> {
         self.names_where(|registry, it| {
-            let is_used = || self.uses_fixed_servers(registry) || registry.is_server_in_use(&it.id);
+            let is_used =
+                || registry.has_addresses(it.group()) || registry.is_server_in_use(&it.id);
             it.state() == ServerState::Ready && (it.is_elastic() || it.is_fixed() && is_used())
         })
     }
@@ -176,7 +166,7 @@ impl Endpoints {
             let failed = registry
                 .server_group(DEFAULT_GROUP)
                 .and_then(|it| it.failed_starts.as_ref());
-            !self.uses_fixed_servers(registry)
+            !registry.has_addresses(DEFAULT_GROUP)
                 && failed.is_none_or(|it| it.count < MAX_FAILED_STARTS)
         })
     }
@@ -188,8 +178,7 @@ impl Endpoints {
             let owned = || registry.servers().filter(|it| !it.session_id.is_empty());
             let ready = owned().filter(|it| it.state() == ServerState::Ready);
             let spare = registry.servers().filter(|it| it.is_spare() && it.warm);
-            let is_exclusive =
-                !self.uses_fixed_servers(registry) && !registry.is_elastic(DEFAULT_GROUP);
+            let is_exclusive = registry.sharing(DEFAULT_GROUP).is_exclusive();
             is_exclusive.then(|| [owned().count(), ready.count(), spare.count()])
         })
     }
@@ -256,7 +245,7 @@ impl Endpoints {
         }
         if server.has_secrets {
             return Err(format!(
-                "the token or the headers of {name} are missing in `spark.remote` of this node's file"
+                "the token or the headers of {name} are missing in this node's file"
             ));
         }
         Endpoint::parse(&format!("{name}/;{}", server.parameters))
@@ -421,12 +410,13 @@ fn endpoint_of_driver(driver: &Driver) -> Result<Endpoint, String> {
 }
 
 /// Returns the endpoints in a node's configuration file, as records for the registry.
-pub fn endpoints_of_file(config: &Config) -> Vec<EndpointRecord> {
-    let remotes = config.spark.remote.iter();
-    let records = remotes.filter_map(|remote| endpoint_record(remote.reveal()).ok());
-    let records = records.map(|record| EndpointRecord {
-        from_file: true,
-        ..record
+pub fn servers_of_file(config: &Config) -> Vec<ServerRecord> {
+    let records = config.spark.fixed_servers().filter_map(|(group, remote)| {
+        Some(ServerRecord {
+            from_file: true,
+            server_group: stored_group(group),
+            ..fixed_server(remote.reveal()).ok()?
+        })
     });
     records.collect()
 }
@@ -435,7 +425,7 @@ pub fn endpoints_of_file(config: &Config) -> Vec<EndpointRecord> {
 ///
 /// # Errors
 /// When the connection string is not valid.
-pub(super) fn endpoint_record(connection: &str) -> Result<EndpointRecord, EndpointError> {
+pub(super) fn fixed_server(connection: &str) -> Result<ServerRecord, EndpointError> {
     let endpoint = Endpoint::parse(connection)?;
     let parameters = connection.split(';').skip(1).filter(|it| !it.is_empty());
     let is_public = |parameter: &&str| {
@@ -443,11 +433,10 @@ pub(super) fn endpoint_record(connection: &str) -> Result<EndpointRecord, Endpoi
         PUBLIC_PARAMETERS.contains(&name)
     };
     let (public, secret): (Vec<&str>, Vec<&str>) = parameters.partition(is_public);
-    Ok(EndpointRecord {
-        name: endpoint.name().to_owned(),
+    Ok(ServerRecord {
         parameters: public.join(";"),
         has_secrets: !secret.is_empty(),
-        ..EndpointRecord::default()
+        ..ServerRecord::fixed(endpoint.name())
     })
 }
 
@@ -521,11 +510,11 @@ mod tests {
             ("sc://spark:15002/;token=abc;user_id=x", "user_id=x", true),
             ("sc://spark:15002/;x-key=abc", "", true),
         ] {
-            let record = endpoint_record(connection).unwrap();
-            assert_eq!(record.name, "sc://spark:15002");
+            let record = fixed_server(connection).unwrap();
+            assert_eq!(record.id, "sc://spark:15002");
             let stored = (record.parameters.as_str(), record.has_secrets);
             assert_eq!(stored, (parameters, has_secrets), "{connection}");
         }
-        assert!(endpoint_record("http://spark").is_err());
+        assert!(fixed_server("http://spark").is_err());
     }
 }

@@ -40,7 +40,7 @@ impl GroupLoad {
         name: &str,
         now_ms: u64,
     ) -> Self {
-        let settings = registry.group_settings(name).filter(|it| !it.exclusive);
+        let settings = registry.group_settings(name).filter(|it| it.is_elastic());
         let is_member = |it: &&ServerRecord| {
             it.group() == name
                 && if settings.is_some() {

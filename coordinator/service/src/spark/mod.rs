@@ -1,7 +1,6 @@
 //! Spark servers and server groups, and what Libra asks them.
 
 pub(crate) mod drivers;
-pub(crate) mod endpoint_commands;
 pub(crate) mod endpoints;
 pub(crate) mod group_load;
 pub(crate) mod locks;
@@ -10,4 +9,5 @@ pub(crate) mod operations;
 pub(crate) mod placement;
 pub(crate) mod plugin_state;
 pub(crate) mod promises;
+pub(crate) mod server_commands;
 pub(crate) mod server_groups;

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use libra_config::{Config, server_groups};
-use libra_proto::registry::{CreateSession, Mode, NewServer, ServerGroupSettings};
-use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, exclusive_endpoint, group_name};
-use libra_raft::registry::Registry;
+use libra_config::Config;
+use libra_proto::registry::{CreateSession, NewServer, ServerGroupSettings, Sharing};
+use libra_proto::types::{MAX_FAILED_STARTS, exclusive_endpoint, group_name};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
@@ -15,16 +14,6 @@ use crate::{ErrorCode, ServerService, ServiceError};
 /// Name of a Spark setting. Its value is a hash of the Spark settings in the configuration file. New sessions do not
 /// use a spare server that was launched with a different hash.
 const FILE_HASH_KEY: &str = "spark.libra.settings";
-
-/// The settings of a server group. `None` if its servers are fixed, or if there is no such group.
-pub fn settings_of_group(
-    registry: &Registry,
-    config: &Config,
-    name: &str,
-) -> Option<ServerGroupSettings> {
-    let recorded = registry.group_settings(name).cloned();
-    recorded.or_else(|| server_groups::from_session_mode(config).filter(|_| name == DEFAULT_GROUP))
-}
 
 /// Returns the Spark settings that an exclusive server gets in addition to those of the configuration file: those of
 /// its group, those of its session that Spark reads only at launch, and `FILE_HASH_KEY`.
@@ -51,16 +40,13 @@ pub fn launch_conf(
 }
 
 impl ServerService {
-    fn exclusive_settings(&self, group: &str) -> Option<ServerGroupSettings> {
-        let config = self.core.config();
-        self.core
-            .view(|registry| settings_of_group(registry, &config, group))
-            .filter(|it| it.exclusive)
+    pub(crate) fn sharing(&self, group: &str) -> Sharing {
+        self.core.view(|registry| registry.sharing(group))
     }
 
-    /// Whether each new session of the group gets a server of its own.
+    /// Whether each server of the group belongs to one session.
     pub(crate) fn is_exclusive(&self, group: &str) -> bool {
-        self.exclusive_settings(group).is_some()
+        self.sharing(group).is_exclusive()
     }
 
     /// Sets the endpoint of a new session, and the server to launch if it gets one of its own. Returns whether the
@@ -70,15 +56,21 @@ impl ServerService {
     /// When no server of its group can take the session.
     pub(crate) fn place(&self, create: &mut CreateSession) -> Result<bool, ServiceError> {
         let (config, group) = (self.core.config(), group_name(&create.server_group));
-        let exclusive = self.exclusive_settings(group);
-        let endpoint = match exclusive {
+        let exclusive = self.core.view(|registry| {
+            registry
+                .group_settings(group)
+                .filter(|it| it.is_exclusive())
+                .cloned()
+        });
+        let endpoint = match exclusive.as_ref().map(ServerGroupSettings::sharing) {
             None => self.next_endpoint(group)?,
-            Some(_) if config.session.mode == Mode::Isolated => {
+            Some(level) if level.mode() == Some(config.session.mode) => {
                 exclusive_endpoint(&create.session_id)
             }
-            Some(_) => {
+            Some(level) => {
                 let message = format!(
-                    "the server group {group} is exclusive, which needs the session mode ISOLATED"
+                    "the server group {group} has the sharing level {}, which needs the other session mode",
+                    level.label()
                 );
                 return Err(ServiceError::new(ErrorCode::ModeShared, message));
             }
@@ -101,7 +93,7 @@ impl ServerService {
             .endpoints
             .least_loaded(group, &[], |_| true)
             .ok_or_else(|| {
-                let message = "all Spark endpoints are drained: none takes new sessions";
+                let message = format!("the server group {group} has no server, or all are drained");
                 ServiceError::new(ErrorCode::NoEndpoint, message)
             })
     }

@@ -6,28 +6,28 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use libra_config::Config;
-use libra_config::server_groups::{check, has_shared_folder, set};
+use libra_config::server_groups::{check, default_group, has_shared_folder, set};
 use libra_proto::admin::{
     self, ReplaceServersResponse, ServerGroup, ServerGroupKind, SetServerGroupResponse,
 };
 use libra_proto::registry::{
     PutServerGroup, RejectionCode, RemoveServerGroup, ReplaceServers, ServerGroupSettings,
-    ServerRecord, ServerState, applied, command,
+    ServerRecord, ServerState, Sharing, applied, command,
 };
 use libra_proto::secrets::{REDACTED, redact, redact_conf, redact_setting};
-use libra_proto::types::{ServerGroupName, parked_endpoint};
+use libra_proto::types::{DEFAULT_GROUP, ServerGroupName, parked_endpoint};
 use libra_raft::registry::Registry;
 
 use crate::sessions::losses::blocked_sessions;
 use crate::{
     BackgroundService, Caller, Endpoints, ErrorCode, FieldChanges, FieldError, GroupLoad,
-    ServerService, ServiceError, refused, settings_of_group,
+    ServerService, ServiceError, refused,
 };
 
 /// What happens to the settings of a group that a request does not name.
 #[derive(Debug, Clone, Copy)]
 pub enum OtherSettings<'a> {
-    /// They get their defaults.
+    /// They get their defaults. Source and sharing level stay.
     Reset,
     /// They stay, except for these keys of `config`.
     KeepExcept(&'a [String]),
@@ -72,33 +72,15 @@ impl ServerService {
         loop {
             self.prepare_group_change(caller).await?;
             let config = self.core.config();
-            let (present, revision, exists) = self.core.view(|registry| {
-                (
-                    settings_of_group(registry, &config, name.as_str()),
-                    registry
-                        .server_group(name.as_str())
-                        .map_or(0, |it| it.revision),
-                    registry.server_group_names().any(|it| it == name.as_str()),
-                )
-            });
-            // Without a revision the settings come from `spark.launch`. Its limits do not fit shared servers.
-            let present = present
-                .filter(|_| revision != 0 || given.0.get("exclusive") != Some(&false.into()));
-            let wanted = apply_change(present.as_ref(), given, others)?;
-            if revision != 0
-                && present
-                    .as_ref()
-                    .is_some_and(|it| it.exclusive != wanted.exclusive)
-            {
-                let allowed = format!(
-                    "{}, as the group was created; to change it, remove the group first",
-                    !wanted.exclusive
-                );
-                return Err(ServiceError::invalid(
-                    "exclusive",
-                    wanted.exclusive.to_string(),
-                    allowed,
-                ));
+            let (present, revision) = self.present_settings(name.as_str());
+            let exists = present.is_some();
+            let mut wanted = apply_change(present.as_ref(), given, others)?;
+            if let Some(present) = &present {
+                check_change(name.as_str(), present, &wanted)?;
+                if present.kind() != wanted.kind() {
+                    // The limits and sizes of one kind of servers do not fit another.
+                    wanted = apply_change(Some(&present.without_launch_settings()), given, others)?;
+                }
             }
             check(&config, &wanted)
                 .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
@@ -156,7 +138,8 @@ impl ServerService {
         })
     }
 
-    /// Removes a server group, and closes its sessions. `default` only loses its settings. Returns false if it had none.
+    /// Removes a server group, and closes its sessions. `default` gets the settings of this node's file instead.
+    /// Returns whether anything has changed.
     ///
     /// # Errors
     /// When there is no such group, a pool or a statement uses it, or there is no leader.
@@ -167,14 +150,33 @@ impl ServerService {
     ) -> Result<bool, ServiceError> {
         self.prepare_group_change(caller).await?;
         self.group_here(name)?;
-        let remove = RemoveServerGroup {
-            name: name.to_string(),
+        let name = name.to_string();
+        let change = if name == DEFAULT_GROUP {
+            let config = self.core.config();
+            let settings = default_group(&config, self.sharing(&name));
+            check(&config, &settings)
+                .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
+            command::Kind::PutServerGroup(PutServerGroup {
+                revision: self.present_settings(&name).1,
+                name,
+                settings: Some(settings),
+                from_file: true,
+            })
+        } else {
+            command::Kind::RemoveServerGroup(RemoveServerGroup { name })
         };
-        let applied = self
+        self.core.change(caller, change).await
+    }
+
+    /// The settings of a group, and their revision. Until the first node has started, `default` has those of the file.
+    fn present_settings(&self, name: &str) -> (Option<ServerGroupSettings>, u64) {
+        let record = self
             .core
-            .propose(caller, command::Kind::RemoveServerGroup(remove))
-            .await?;
-        Ok(has_changed(&applied))
+            .view(|it| it.server_group(name).cloned())
+            .unwrap_or_default();
+        let of_file =
+            || (name == DEFAULT_GROUP).then(|| default_group(&self.core.config(), Sharing::Auto));
+        (record.settings.or_else(of_file), record.revision)
     }
 
     async fn prepare_group_change(&self, caller: &Caller) -> Result<(), ServiceError> {
@@ -194,16 +196,28 @@ impl ServerService {
     }
 
     fn groups_where(&self, matches: impl Fn(&str) -> bool) -> Vec<ServerGroup> {
+        self.with_reader(|reader| {
+            let names = reader
+                .registry
+                .server_group_names()
+                .filter(|it| matches(it));
+            names.map(|it| reader.group(it)).collect()
+        })
+    }
+
+    pub(crate) fn shown_server(&self, record: &ServerRecord) -> admin::Server {
+        self.with_reader(|reader| reader.server(record))
+    }
+
+    fn with_reader<T>(&self, read: impl FnOnce(&Reader<'_>) -> T) -> T {
         let (config, now_ms) = (self.core.config(), self.core.now_ms());
         self.core.view(|registry| {
-            let reader = Reader {
+            read(&Reader {
                 registry,
                 config: &config,
                 endpoints: &self.core.options().endpoints,
                 now_ms,
-            };
-            let names = registry.server_group_names().filter(|it| matches(it));
-            names.map(|it| reader.group(it)).collect()
+            })
         })
     }
 }
@@ -219,16 +233,49 @@ fn has_changed(applied: &applied::Result) -> bool {
     matches!(applied, applied::Result::Done(done) if done.changed)
 }
 
+/// Only the group `default` can get another kind of servers, because it cannot be removed.
+fn check_change(
+    name: &str,
+    present: &ServerGroupSettings,
+    wanted: &ServerGroupSettings,
+) -> Result<(), ServiceError> {
+    if name == DEFAULT_GROUP && wanted.sharing() == Sharing::Auto {
+        let allowed = "another level, because `auto` follows the group `default`";
+        return Err(ServiceError::invalid("sharing", "auto", allowed));
+    }
+    if name == DEFAULT_GROUP || present.kind() == wanted.kind() {
+        return Ok(());
+    }
+    let (field, old, new) = if present.has_addresses == wanted.has_addresses {
+        (
+            "sharing",
+            present.sharing().label(),
+            wanted.sharing().label(),
+        )
+    } else {
+        ("source", present.source(), wanted.source())
+    };
+    let allowed = format!("{old}; for another kind of servers, remove the group first");
+    Err(ServiceError::invalid(field, new, allowed))
+}
+
 /// Returns the settings after a request. The error names all invalid values.
 fn apply_change(
     present: Option<&ServerGroupSettings>,
     given: &FieldChanges,
     others: OtherSettings<'_>,
 ) -> Result<ServerGroupSettings, ServiceError> {
-    let mut settings = ServerGroupSettings::defaults();
-    if let (Some(present), OtherSettings::KeepExcept(removed)) = (present, others) {
-        settings.clone_from(present);
-        settings.conf.retain(|key, _| !removed.contains(key));
+    let mut settings = present
+        .cloned()
+        .unwrap_or_else(ServerGroupSettings::defaults);
+    match others {
+        OtherSettings::Reset => {
+            settings = ServerGroupSettings {
+                slots: 0,
+                ..settings.without_launch_settings()
+            }
+        }
+        OtherSettings::KeepExcept(removed) => settings.conf.retain(|key, _| !removed.contains(key)),
     }
     // The given Spark settings do not replace the kept ones. They are checked and added one by one.
     let kept_conf = mem::take(&mut settings.conf);
@@ -266,23 +313,19 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn group(&self, name: &str) -> ServerGroup {
         let registry = self.registry;
-        let settings = settings_of_group(registry, self.config, name);
-        let kind = match &settings {
-            None => ServerGroupKind::Fixed,
-            Some(it) if it.exclusive => ServerGroupKind::Exclusive,
-            Some(_) => ServerGroupKind::Elastic,
-        };
+        let settings = registry.group_settings(name);
+        let kind = settings.map_or(ServerGroupKind::Fixed, ServerGroupSettings::kind);
+        let is_fixed = kind == ServerGroupKind::Fixed;
         let mut servers: Vec<_> = registry.servers().filter(|it| it.group() == name).collect();
         // The registry keeps the servers of `spark.remote` after launched ones have taken their place.
-        servers
-            .retain(|it| !it.is_fixed() || settings.is_none() || registry.is_server_in_use(&it.id));
+        servers.retain(|it| !it.is_fixed() || is_fixed || registry.is_server_in_use(&it.id));
         // So bi-9 comes before bi-10.
         servers.sort_by_key(|it| it.id.len());
         let (need, why) = if kind == ServerGroupKind::Exclusive {
             let taken = servers.iter().filter(|it| !it.session_id.is_empty());
             (
                 taken.count() as u32,
-                "each session has a server of its own".to_owned(),
+                "each session or user has a server of its own".to_owned(),
             )
         } else {
             let load = GroupLoad::read(registry, self.config, self.endpoints, name, self.now_ms);
@@ -293,20 +336,21 @@ impl Reader<'_> {
         ServerGroup {
             name: name.to_owned(),
             kind: kind.into(),
-            settings: settings.as_ref().map(shown_settings),
+            settings: settings.map(shown_settings),
             pools: pools.map(|it| it.name.clone()).collect(),
             need,
             why,
             servers: servers.iter().map(|it| self.server(it)).collect(),
             parked_sessions: registry.live_sessions_at(&parked_endpoint(name)).count() as u64,
-            lacks_shared_catalog: match settings {
-                None => self.lack_shared_catalog(&servers),
-                Some(_) => servers
+            lacks_shared_catalog: if is_fixed {
+                self.lack_shared_catalog(&servers)
+            } else {
+                servers
                     .iter()
-                    .any(|it| it.is_elastic() && self.endpoints.has_own_catalog(&it.id)),
+                    .any(|it| it.is_elastic() && self.endpoints.has_own_catalog(&it.id))
             },
             lacks_shared_folder: settings
-                .is_some_and(|it| !it.exclusive && !has_shared_folder(self.config, &it.conf)),
+                .is_some_and(|it| it.is_elastic() && !has_shared_folder(self.config, &it.conf)),
             forgets_operations: registry
                 .launched_in(name)
                 .flat_map(|it| registry.live_sessions_at(&it.id))
@@ -373,6 +417,7 @@ impl Reader<'_> {
             (false, "") => &record.reason,
             (false, session) => &format!("it belongs to the session {session}"),
         };
+        let driver = record.driver.clone().unwrap_or_default();
         let waits_for = GroupLoad::lacks_room(record, self.now_ms).then(|| record.waits_for());
         let demand = registry.demand(&endpoint);
         admin::Server {
@@ -387,6 +432,11 @@ impl Reader<'_> {
             waits_for: redact(waits_for.unwrap_or_default()).into_owned(),
             unreachable: !record.is_ending() && self.endpoints.is_up(&endpoint) == Some(false),
             location: record.location(),
+            server_group: record.group().to_owned(),
+            slots: demand.slots,
+            app_id: driver.spark_application_id,
+            ui_url: driver.ui_url,
+            executors: driver.executors,
             pinned_by: blocked_sessions(registry, self.config, &endpoint),
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use libra_api::SubmitRequest;
 use libra_config::McpMode;
-use libra_proto::registry::{NoteAnswer, StatementSource, command};
+use libra_proto::registry::{NoteAnswer, Sharing, StatementSource, command};
 use libra_proto::sql::{can_write, may_add_to_session};
 use libra_proto::types::JobId;
 use libra_raft::registry::{Registry, SHARED_SESSION};
@@ -162,8 +162,8 @@ impl StatementService {
         let idempotency_key = work.derived_key(&caller, &group);
         let (sql, parameters) = work.into_sql();
         check_stateless(&sql)?;
-        // In an exclusive group, the session of this name owns the Spark server.
-        let host = if self.servers.is_exclusive(&group) {
+        // With a server for each session, the session of this name owns the Spark server.
+        let host = if self.servers.sharing(&group) == Sharing::ServerPerSession {
             &format!("mcp-{group}")
         } else {
             SHARED_SESSION

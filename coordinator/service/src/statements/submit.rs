@@ -183,7 +183,7 @@ impl StatementService {
                     if error.code == ErrorCode::SessionClosed
                         && submit.create_if_missing.is_some()
                         && self.sessions.until_closed(session, until).await => {}
-                // `session.default` or the pool was changed after the session was chosen. So it is chosen again.
+                // The sharing level or the pool was changed after the session was chosen. So it is chosen again.
                 (Err(error), _)
                     if matches!(
                         error.code,

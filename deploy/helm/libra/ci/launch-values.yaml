@@ -1,13 +1,15 @@
 # Sessions with Spark applications of their own, which this Kubernetes runs.
 launch:
   enabled: true
+  serverGroups:
+    default:
+      spare: 1
 config:
   libra:
     session:
       mode: ISOLATED
   spark:
     launch:
-      standby: 1
       config:
         spark.executor.instances: 2
         spark.executor.memory: 2g

@@ -20,7 +20,7 @@ impl Step<'_> {
         let id = command.session_id.as_str();
         let session = self.session(id)?;
         if session.mode() == Mode::Shared
-            && self.registry.has_shared_session()
+            && self.registry.shares_default(session.group())
             && !counts_as_client(session)
         {
             return Err(reject(RejectionCode::ModeShared, id));
@@ -38,7 +38,7 @@ impl Step<'_> {
         }
         // The reaper closes a superseded session like an idle one. Its users must hear the real reason.
         let reason = if self.registry.is_superseded(id) {
-            "the setting session.default was changed"
+            "the sharing level was changed"
         } else {
             &command.reason
         };

@@ -7,9 +7,9 @@ mod batch_submits;
 mod batches;
 mod clients;
 mod closing;
-mod endpoints;
 mod ends;
 mod files;
+mod fixed_servers;
 mod grants;
 mod levels;
 mod limits;
@@ -210,9 +210,8 @@ impl Step<'_> {
             Kind::RestoreBegin(command) => self.restore_begin(command),
             Kind::RestorePart(command) => self.restore_part(command),
             Kind::RestoreEnd(command) => self.restore_end(command),
-            Kind::SeedEndpoints(command) => self.seed_endpoints(command),
-            Kind::PutEndpoint(command) => self.put_endpoint(command),
-            Kind::RemoveEndpoint(command) => self.remove_endpoint(command),
+            Kind::AddServers(command) => self.add_servers(command),
+            Kind::ChangeServer(command) => self.change_shared_server(command),
             Kind::RelocateSession(command) => self.relocate_session(command),
             Kind::PutToken(command) => self.put_token(command),
             Kind::RevokeToken(command) => self.revoke_token(command),

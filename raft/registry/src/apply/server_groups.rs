@@ -36,18 +36,26 @@ impl Step<'_> {
         }
         self.check_revision(name, command.revision)?;
         let wanted = command.settings.as_ref().filter(|it| {
-            it.min <= it.max && present.is_none_or(|present| present.exclusive == it.exclusive)
+            let keeps_kind = present.is_none_or(|present| present.kind() == it.kind());
+            it.min <= it.max && (keeps_kind || name == DEFAULT_GROUP)
         });
         let wanted = wanted.filter(|_| name.parse::<ServerGroupName>().is_ok());
         let wanted = wanted.ok_or_else(|| malformed("server group"))?;
         let has_same_conf = present.is_some_and(|it| it.conf == wanted.conf);
+        let has_same_kind = present.is_some_and(|it| it.kind() == wanted.kind());
+        let was_elastic = self.registry.is_elastic(name);
+        if was_elastic && !wanted.is_elastic() {
+            self.vacate_group(name, "its server group has other servers now")?;
+        }
         let group = self.group_record(name);
         group.revision = group.revision.saturating_add(1);
         group.settings = Some(wanted.clone());
         group.from_file = command.from_file;
-        group.failed_starts.take_if(|_| !has_same_conf);
+        group
+            .failed_starts
+            .take_if(|_| !has_same_conf || !has_same_kind);
         self.settings_changed();
-        if command.revision == 0 && !wanted.exclusive {
+        if wanted.is_elastic() && !was_elastic {
             // They may wait for a fixed server that does not run. Open sessions leave as from a drained server.
             let sessions = self.registry.demand_of_group(name).map(|it| it.0);
             let unopened = sessions
@@ -57,10 +65,19 @@ impl Step<'_> {
                 self.park(&id, "Libra now launches the servers of its group");
             }
         }
-        let mut reason = format!(
-            "min {}, max {}, spare {}",
-            wanted.min, wanted.max, wanted.spare
-        );
+        if name == DEFAULT_GROUP && command.revision == 0 && command.from_file {
+            // Each cluster begins with this group, so nothing has changed for its operators.
+            return Ok(done(true));
+        }
+        let sharing = wanted.sharing().label();
+        let mut reason = if wanted.has_addresses {
+            format!("fixed addresses, sharing {sharing}")
+        } else {
+            format!(
+                "min {}, max {}, spare {}, sharing {sharing}",
+                wanted.min, wanted.max, wanted.spare
+            )
+        };
         if !has_same_conf && command.revision != 0 {
             reason.push_str(", other Spark settings");
         }
@@ -68,24 +85,39 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// The leader ends the group's servers when their sessions are closed.
     pub(super) fn remove_server_group(&mut self, command: &RemoveServerGroup) -> Outcome {
         let name = command.name.as_str();
         self.check_group(name)?;
-        if self.registry.group_settings(name).is_none() {
-            return Ok(done(false));
+        if name == DEFAULT_GROUP {
+            return Err(malformed("name"));
         }
+        self.vacate_group(name, "its server group was removed")?;
+        let fixed = self.registry.fixed_in(name).map(|it| it.id.clone());
+        for id in fixed.collect::<Vec<_>>() {
+            self.remove_fixed_server(&id, true)?;
+        }
+        self.log_change(name, "", ServerAction::Removed, BY_OPERATOR);
+        self.registry.records.server_groups.remove(name);
+        self.settings_changed();
+        Ok(done(true))
+    }
+
+    /// Closes the sessions of a group. The leader then ends its launched servers. Refused while the group is in use.
+    fn vacate_group(&mut self, name: &str, reason: &str) -> Result<(), Rejection> {
         let pools = self.registry.pools().filter(|it| it.server_group == name);
         let pools: Vec<String> = pools.map(|it| it.name.clone()).collect();
-        let is_fixed = |endpoint: &str| {
-            self.registry
-                .server(endpoint)
-                .is_some_and(ServerRecord::is_fixed)
+        // The group `default` keeps its fixed servers.
+        let stays = |endpoint: &str| {
+            name == DEFAULT_GROUP
+                && self
+                    .registry
+                    .server(endpoint)
+                    .is_some_and(ServerRecord::is_fixed)
         };
         let sessions = self
             .registry
             .live_sessions()
-            .filter(|it| it.group() == name && !is_fixed(&it.endpoint));
+            .filter(|it| it.group() == name && !stays(&it.endpoint));
         let sessions: Vec<String> = sessions.map(|it| it.session_id.clone()).collect();
         if !pools.is_empty() || sessions.iter().any(|id| self.registry.is_busy(id)) {
             return Err(Rejection {
@@ -95,16 +127,13 @@ impl Step<'_> {
         }
         for id in sessions {
             if self.session(&id).is_ok_and(|it| it.state().is_live()) {
-                self.begin_closing(&id, "its server group was removed");
+                self.begin_closing(&id, reason);
             }
         }
         for id in self.replaceable_servers(name) {
             self.drain_on_request(&id, true);
         }
-        self.log_change(name, "", ServerAction::Removed, BY_OPERATOR);
-        self.registry.records.server_groups.remove(name);
-        self.settings_changed();
-        Ok(done(true))
+        Ok(())
     }
 
     pub(super) fn replace_servers(&mut self, command: &ReplaceServers) -> Outcome {

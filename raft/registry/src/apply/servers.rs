@@ -239,11 +239,16 @@ impl Step<'_> {
 
     pub(super) fn remove_server(&mut self, command: &RemoveServer) -> Outcome {
         let id = command.id.as_str();
-        let servers = &mut self.registry.records.servers;
-        match servers.get(id) {
+        match self.registry.server(id) {
             None => Ok(done(false)),
+            Some(known) if known.is_fixed() => {
+                if self.registry.fixed_in(known.group()).count() == 1 {
+                    return Err(reject(RejectionCode::LastEndpoint, id));
+                }
+                self.remove_fixed_server(id, command.force)
+            }
             Some(known) if known.state() == ServerState::Ending => {
-                servers.remove(id);
+                self.registry.records.servers.remove(id);
                 self.changes.push(Change::Servers);
                 Ok(done(true))
             }

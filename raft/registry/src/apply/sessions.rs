@@ -2,9 +2,8 @@
 
 use libra_proto::events::{SessionCreated, SessionOpened, SessionWasReset, event};
 use libra_proto::registry::{
-    CreateSession, DefaultSession, Incarnation, Mode, OpenSession, Rejection, RejectionCode,
-    ResetSession, SessionRecord, SessionReset, SessionState, Settings, StatementRecord,
-    StatementState, applied,
+    CreateSession, Incarnation, Mode, OpenSession, Rejection, RejectionCode, ResetSession,
+    SessionRecord, SessionReset, SessionState, Settings, StatementRecord, StatementState, applied,
 };
 use libra_proto::types::{ErrorClass, JobId, SessionId, group_name};
 
@@ -119,7 +118,9 @@ impl Step<'_> {
     /// Whether the new session counts towards `limits.client-sessions`.
     fn is_for_client(&self, command: &CreateSession) -> bool {
         command.client.is_some()
-            || self.registry.default_session() == DefaultSession::PerUser
+            || self
+                .registry
+                .has_default_per_user(group_name(&command.server_group))
                 && is_user_default(&command.session_id)
     }
 

@@ -125,7 +125,7 @@ impl Step<'_> {
         }))
     }
 
-    /// If the user had state in the session that `default` meant before `session.default` was changed, records the loss
+    /// If the user had state in the session that `default` meant before the sharing level was changed, records the loss
     /// of this state in the statement's session.
     fn carry_over_loss(&mut self, command: &Submit) {
         let (earlier, user) = (command.other_default.as_str(), command.user.as_str());
@@ -140,10 +140,9 @@ impl Step<'_> {
             .amend_session(earlier, |session| lost_state::forget_user(session, user));
         self.session_changed(earlier);
         self.registry.amend_session(&command.session_id, |session| {
-            let reason =
-                "the setting session.default was changed, so `default` is now another session";
+            let reason = "the sharing level was changed, so `default` is now another session";
             lost_state::record_loss_of(session, user, reason, now);
-            // If the setting is changed back before the earlier session is closed, its state applies again. Then the
+            // If the level is changed back before the earlier session is closed, its state applies again. Then the
             // user must be told again.
             if is_live {
                 lost_state::record_statement(session, user, true);
@@ -209,7 +208,7 @@ impl Step<'_> {
     fn session_for(&self, command: &Submit) -> Result<Option<(CreateSession, u64)>, Rejection> {
         let id = command.session_id.as_str();
         if self.registry.is_superseded(id) {
-            // The proposer did not know yet that `session.default` has changed.
+            // The proposer did not know yet that the sharing level has changed.
             return Err(reject(RejectionCode::ModeShared, id));
         }
         let session = self.registry.records.sessions.get(id);

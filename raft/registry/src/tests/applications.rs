@@ -62,7 +62,10 @@ fn lost(id: &str, next: &str) -> Kind {
 }
 
 fn remove(id: &str) -> Kind {
-    Kind::RemoveServer(RemoveServer { id: id.to_owned() })
+    Kind::RemoveServer(RemoveServer {
+        id: id.to_owned(),
+        force: false,
+    })
 }
 
 fn bench() -> Bench {

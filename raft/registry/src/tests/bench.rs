@@ -190,7 +190,6 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         rights: RightsMode::Off.into(),
         running_batches: 4,
         uploaded_bytes: 10 << 30,
-        default_session: DefaultSession::Shared.into(),
         reuse_results: false,
     }
 }

@@ -1,6 +1,6 @@
-//! The setting `session.default`.
+//! The session `default` at each sharing level.
 
-use libra_proto::registry::DefaultSession::{PerUser, Shared};
+use libra_proto::registry::Sharing::{PerUser, Shared};
 use libra_proto::registry::StatementState::{Running, Succeeded};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
@@ -9,14 +9,17 @@ use super::bench::*;
 
 const RESET: &str = "LIBRA_SESSION_RESET";
 
-fn bench(value: DefaultSession) -> Bench {
+fn bench(value: Sharing) -> Bench {
     let mut bench = Bench::new(Mode::Shared, 8);
-    bench.set_default_session(value);
+    let mut settings = *bench.registry.settings().unwrap();
+    settings.client_sessions = 2;
+    bench.done(put_settings(settings, settings.version));
+    bench.set_sharing("default", value);
     bench
 }
 
-/// A statement to `default`, as the service sends it if it knows this value of the setting.
-fn to_default(value: DefaultSession, user: &str, code: &str, number: u64) -> Kind {
+/// A statement to `default`, as the service sends it if it knows this level.
+fn to_default(value: Sharing, user: &str, code: &str, number: u64) -> Kind {
     let ids = [format!("default@{user}"), "default".to_owned()];
     let [own, shared] = ids.each_ref().map(String::as_str);
     let (id, other) = if value == PerUser {
@@ -38,17 +41,23 @@ fn to_default(value: DefaultSession, user: &str, code: &str, number: u64) -> Kin
 }
 
 impl Bench {
-    fn set_default_session(&mut self, value: DefaultSession) {
-        let mut settings = *self.registry.settings().unwrap();
-        settings.set_default_session(value);
-        settings.client_sessions = 2;
-        self.done(put_settings(settings, settings.version));
+    fn set_sharing(&mut self, name: &str, level: Sharing) {
+        self.done(Kind::PutServerGroup(PutServerGroup {
+            name: name.to_owned(),
+            settings: Some(ServerGroupSettings {
+                has_addresses: !level.is_exclusive(),
+                sharing: level.into(),
+                ..ServerGroupSettings::defaults()
+            }),
+            revision: self.registry.server_group(name).map_or(0, |it| it.revision),
+            from_file: false,
+        }));
     }
 
     /// Sends a statement to `default`, and starts it unless it has failed. Returns its number.
     fn begin_in_default(&mut self, user: &str, code: &str) -> u64 {
         let (value, number) = (
-            self.registry.default_session(),
+            self.registry.sharing("default"),
             self.registry.applied_index(),
         );
         let statement = self
@@ -102,7 +111,7 @@ fn users_who_had_state_are_refused_once_after_a_change_in_either_direction() {
         for days in [0, 30] {
             let mut bench = bench(before);
             assert_eq!(bench.in_default("ann", "USE sales"), "");
-            bench.set_default_session(after);
+            bench.set_sharing("default", after);
             assert_eq!(bench.reap().len(), 1);
             bench.now += days * 86_400_000;
             bench.reap();
@@ -118,13 +127,13 @@ fn a_change_lets_accepted_statements_finish_and_admits_no_others() {
     for (before, after) in [(Shared, PerUser), (PerUser, Shared)] {
         let mut bench = bench(before);
         let job = bench.begin_in_default("ann", "USE sales");
-        bench.set_default_session(after);
+        bench.set_sharing("default", after);
         let late = to_default(before, "ann", "SELECT 1", 99);
         assert_eq!(bench.code(late), RejectionCode::ModeShared);
         assert_eq!(bench.reap(), [""; 0]);
         assert_eq!(bench.statement(job).cancel_requested_at_ms, 0);
         assert_eq!(bench.in_default("ann", "SELECT 1"), RESET);
-        bench.set_default_session(before);
+        bench.set_sharing("default", before);
         assert_eq!(
             bench.in_default("ann", "SELECT 1"),
             RESET,
@@ -151,4 +160,50 @@ fn a_users_default_counts_as_a_client_session_and_idles_out() {
     assert!(bench.registry.session(&sid("default@bob")).is_none());
     assert_eq!(bench.in_default("bob", "SELECT 1"), "");
     assert_eq!(bench.in_default("ann", "INSERT OVERWRITE t"), RESET);
+}
+
+#[test]
+fn a_group_follows_the_level_of_default_unless_it_has_its_own() {
+    let mut bench = bench(Shared);
+    bench.set_sharing("bi", Sharing::Auto);
+    bench.set_sharing("etl", Shared);
+    let ids = [
+        "default.bi",
+        "default.bi@ann.lee",
+        "default.etl",
+        "default.etl@ann.lee",
+        "default@ann.etl",
+    ];
+    let superseded = |bench: &Bench| ids.map(|id| bench.registry.is_superseded(id));
+    assert_eq!(superseded(&bench), [false, true, false, true, true]);
+    bench.set_sharing("default", PerUser);
+    assert_eq!(superseded(&bench), [true, false, false, true, false]);
+}
+
+#[test]
+fn the_server_of_a_user_stays_while_a_client_uses_it() {
+    let mut bench = bench(Sharing::ServerPerUser);
+    let endpoint = libra_proto::types::exclusive_endpoint("default@ann");
+    bench.done(Kind::CreateSession(CreateSession {
+        endpoint: endpoint.clone(),
+        application: Some(NewServer {
+            id: "x".to_owned(),
+            ..NewServer::default()
+        }),
+        ..create_session("default@ann", "spark-host")
+    }));
+    bench.done(Kind::CreateSession(CreateSession {
+        endpoint,
+        client: Some(Box::default()),
+        idle_timeout_ms: 0,
+        ..create_session("notebook@ann", "spark-guest")
+    }));
+    bench.now += 86_400_000;
+    assert_eq!(bench.registry.idle_sessions(bench.now).len(), 0);
+    assert_eq!(
+        bench.registry.abandoned_client(None, bench.now).as_deref(),
+        Some("notebook@ann")
+    );
+    bench.done(close("notebook@ann"));
+    assert_eq!(bench.registry.idle_sessions(bench.now).len(), 1);
 }

@@ -5,6 +5,7 @@ use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 
 use super::bench::*;
+use super::fixed_servers::seed;
 
 /// A server whose pool `quick` has one reserved slot. `default` has a far higher weight.
 fn bench_of_one_session(slots: u32) -> Bench {
@@ -28,11 +29,7 @@ fn bench_of_one_session(slots: u32) -> Bench {
 
 fn bench(slots: u32) -> Bench {
     let mut bench = bench_of_one_session(slots);
-    let endpoints = vec![EndpointRecord {
-        name: ENDPOINT.to_owned(),
-        ..EndpointRecord::default()
-    }];
-    bench.done(Kind::SeedEndpoints(SeedEndpoints { endpoints }));
+    bench.done(seed(&[ServerRecord::fixed(ENDPOINT)]));
     bench
 }
 

@@ -9,13 +9,13 @@ use crate::revive::{Plan, revive};
 
 const PARKED: &str = "group/bi";
 
-fn put_group(name: &str, max: u32, exclusive: bool) -> Kind {
+fn put_group(name: &str, max: u32, sharing: Sharing) -> Kind {
     Kind::PutServerGroup(PutServerGroup {
         name: name.to_owned(),
         settings: Some(ServerGroupSettings {
             max,
             slots: 2,
-            exclusive,
+            sharing: sharing.into(),
             ..ServerGroupSettings::default()
         }),
         ..PutServerGroup::default()
@@ -44,7 +44,7 @@ fn bench_in(mode: Mode) -> Bench {
         };
         bench.done(Kind::RegisterNode(RegisterNode { node: Some(node) }));
     }
-    bench.done(put_group("bi", 2, false));
+    bench.done(put_group("bi", 2, Sharing::Auto));
     bench.done(put_pool("reports", 0, "bi"));
     bench
 }
@@ -197,6 +197,7 @@ fn no_leader_gets_more_than_max_and_a_lost_server_counts_until_it_is_gone() {
     bench.done(lose("bi-1"));
     assert_eq!(bench.code(launch()), RejectionCode::ServerGroupFull);
     bench.done(Kind::RemoveServer(RemoveServer {
+        force: false,
         id: "bi-1".to_owned(),
     }));
     bench.add_ready_server();
@@ -524,7 +525,7 @@ fn age_settings_and_a_slot_that_stays_taken_outdate_a_server() {
 #[test]
 fn an_exclusive_group_refuses_sessions_beyond_max() {
     let mut bench = bench();
-    bench.done(put_group("etl", 1, true));
+    bench.done(put_group("etl", 1, Sharing::ServerPerSession));
     let create = |id: &str| {
         Kind::CreateSession(CreateSession {
             server_group: "etl".to_owned(),
@@ -633,14 +634,7 @@ fn the_load_takes_a_drained_server_back_unless_an_operator_has_drained_it() {
     bench.add_ready_server();
     bench.done(scale(ServerAction::Drained, "bi-1"));
     bench.done(scale(ServerAction::Undrained, "bi-1"));
-    bench.done(Kind::PutEndpoint(PutEndpoint {
-        endpoint: Some(EndpointRecord {
-            name: "bi-1".to_owned(),
-            draining: true,
-            ..EndpointRecord::default()
-        }),
-        changed: vec![EndpointField::Draining.into()],
-    }));
+    bench.done(super::fixed_servers::change("bi-1", None, Some(true)));
     assert_eq!(
         bench.code(scale(ServerAction::Undrained, "bi-1")),
         RejectionCode::StaleServer

@@ -2,13 +2,14 @@
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    ClientSession, ClonedSession, CreateSession, EndpointRecord, Finish, NoteSessionState,
-    OpenSession, PutEndpoint, RejectionCode, RemoveEndpoint, ResetSession, SessionObject,
-    SessionState, SessionStateChange, StatementState, Submit,
+    ClientSession, ClonedSession, CreateSession, Finish, NoteSessionState, OpenSession,
+    RejectionCode, RemoveServer, ResetSession, ServerRecord, SessionObject, SessionState,
+    SessionStateChange, StatementState, Submit,
 };
 use libra_proto::types::{EntryState, JobId};
 
 use super::bench::*;
+use super::fixed_servers::seed;
 
 const OTHER: &str = "sc://other:15002";
 
@@ -40,16 +41,7 @@ fn note(change: SessionStateChange) -> Kind {
 /// Two slots and two endpoints. The state of the session `a` is kept.
 fn bench() -> Bench {
     let mut bench = Bench::new(libra_proto::registry::Mode::Isolated, 2);
-    for name in [ENDPOINT, OTHER] {
-        let endpoint = EndpointRecord {
-            name: name.to_owned(),
-            ..EndpointRecord::default()
-        };
-        bench.done(Kind::PutEndpoint(PutEndpoint {
-            endpoint: Some(endpoint),
-            ..PutEndpoint::default()
-        }));
-    }
+    bench.done(seed(&[ENDPOINT, OTHER].map(ServerRecord::fixed)));
     bench.done(create("a", "spark-a"));
     bench.done(Kind::OpenSession(OpenSession {
         session_id: "a".to_owned(),
@@ -320,8 +312,8 @@ fn a_read_that_a_drained_server_has_refused_has_not_used_its_second_run() {
 }
 
 fn remove_first(force: bool) -> Kind {
-    Kind::RemoveEndpoint(RemoveEndpoint {
-        name: ENDPOINT.to_owned(),
+    Kind::RemoveServer(RemoveServer {
+        id: ENDPOINT.to_owned(),
         force,
     })
 }

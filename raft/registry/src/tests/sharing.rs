@@ -5,6 +5,7 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
+use super::fixed_servers::{change, seed};
 use crate::Registry;
 
 /// ISOLATED mode with the open session `a`.
@@ -270,27 +271,9 @@ fn three_administrators_change_one_pool_at_once() {
 #[test]
 fn a_drain_and_new_slots_of_one_endpoint_both_count() {
     let mut bench = shared();
-    let before = EndpointRecord {
-        name: "sc://s:1".to_owned(),
-        ..EndpointRecord::default()
-    };
-    let put = |endpoint, changed: &[EndpointField]| {
-        Kind::PutEndpoint(PutEndpoint {
-            endpoint: Some(endpoint),
-            changed: changed.iter().map(|field| (*field).into()).collect(),
-        })
-    };
-    bench.done(put(before.clone(), &[]));
-    let more = EndpointRecord {
-        slots: 20,
-        ..before.clone()
-    };
-    bench.done(put(more, &[EndpointField::Slots]));
-    let drained = EndpointRecord {
-        draining: true,
-        ..before
-    };
-    bench.done(put(drained, &[EndpointField::Draining]));
+    bench.done(seed(&[ServerRecord::fixed("sc://s:1")]));
+    bench.done(change("sc://s:1", Some(20), None));
+    bench.done(change("sc://s:1", None, Some(true)));
     let endpoint = bench.registry.server("sc://s:1").unwrap();
     assert_eq!((endpoint.slots, endpoint.draining), (20, true));
 }

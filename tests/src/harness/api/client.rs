@@ -318,6 +318,16 @@ impl Api {
         self.get(&format!("sessions/{id}")).await?.json(&[200])
     }
 
+    /// The server on which a session runs.
+    ///
+    /// # Errors
+    /// If the session does not exist, or has no server.
+    pub async fn server_of(&self, session: &str) -> Result<serde_json::Value> {
+        self.get(&format!("sessions/{session}/server"))
+            .await?
+            .json(&[200])
+    }
+
     /// Closes the sessions of the first page.
     ///
     /// # Errors

@@ -147,9 +147,9 @@ class Moves:
         self.setup, self.node = setup, setup.first
         # One server is always drained, so a session has only one place to go.
         self.used, self.drained = setup.first.spark, setup.second.spark
-        self.node.admin("endpoints", "add", self.drained)
-        self.node.admin("endpoints", "undrain", self.used)
-        self.node.admin("endpoints", "drain", self.drained)
+        self.node.admin("servers", "add", self.drained)
+        self.node.admin("servers", "undrain", self.used)
+        self.node.admin("servers", "drain", self.drained)
 
     def draw(self, dice):
         session = Session(dice)
@@ -166,13 +166,13 @@ class Moves:
 
     def move(self):
         """Returns whether the session has moved. It stays if Libra knows that it would lose something."""
-        self.node.admin("endpoints", "undrain", self.drained)
-        answer = self.node.admin("endpoints", "drain", self.used)
+        self.node.admin("servers", "undrain", self.drained)
+        answer = self.node.admin("servers", "drain", self.used)
         self.used, self.drained = self.drained, self.used
-        if answer.get("stays"):
+        if answer["servers"][0]["pinnedBy"]:
             return False
         deadline = time.monotonic() + MOVED_WITHIN
-        while any(it["name"] == self.drained and it["sessions"] for it in self.node.admin("endpoints", "list")["endpoints"]):
+        while any(it["id"] == self.drained and it["sessions"] for it in self.node.admin("servers", "list")["servers"]):
             assert time.monotonic() < deadline, f"sessions are still on {self.drained} after {MOVED_WITHIN} s"
             time.sleep(0.05)
         return True

@@ -47,7 +47,7 @@ impl Site {
         }
         let cluster = (lake.metastore.configure_applications(cluster))
             .set("spark.launch.config", json!(settings))
-            .set("libra.session.default", "per-user");
+            .set("spark.server-groups.default.sharing", "per-user");
         let options = ProcessOptions {
             env: vec![
                 ("SPARK_LOCAL_IP".to_owned(), "127.0.0.1".to_owned()),

@@ -163,7 +163,7 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
     let server = || site.lake.spark().class_path(Path::new(&jar)).start();
     let (one, other) = try_join(server(), server()).await?;
     let node = Libra::on(&format!("{},{}", one.endpoint(), other.endpoint()))
-        .set("libra.session.default", "per-user")
+        .set("spark.server-groups.default.sharing", "per-user")
         .start()
         .await?;
     let apis = std::slice::from_ref(&node.api);

@@ -1,7 +1,7 @@
 """The steps of `libra-chaos server-groups`. They create the server group `bi`, the pool `reports` and a table.
 
 All steps but killed-driver and slow-start need only addresses, so they run on any cluster that has
-`spark.launch`, `spark.catalog` and `session.default: per-user`:
+`spark.launch`, `spark.catalog` and `sharing: per-user`:
 
     TOKENS='{"admin": "…", "alice": "…", "bob": "…"}' main.py day spare end --rest http://HOST:8080 --connect HOST:15003
 

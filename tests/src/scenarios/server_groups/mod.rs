@@ -69,7 +69,7 @@ impl Scenario for ServerGroups {
         let cluster = spark
             .configure_cluster(builder)
             .set("libra.session.mode", "SHARED")
-            .set("libra.session.default", "per-user")
+            .set("spark.server-groups.default.sharing", "per-user")
             .set("libra.security.authentication", "token")
             .set("libra.security.roles.admin.users", "admins")
             .set("libra.rights", if self.lake { "on" } else { "off" })

@@ -182,8 +182,8 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
     let queued = libra.api.submit("ann", &Submit::sql("SELECT 1")).await?;
 
     let pod = until_some("the pod to be pending", TIME_LIMIT, || async {
-        let application = libra.api.session("ann").await?.application;
-        let waits = application.is_some_and(|it| it.state == "waiting" && it.waits_for.is_some());
+        let shown = libra.api.server_of("ann").await;
+        let waits = shown.is_ok_and(|it| it["waitsFor"].is_string());
         let is_pending = waits || !*kubernetes.shows_pod.borrow();
         Ok(Some(kubernetes.seen().pod).filter(|pod| is_pending && pod.is_object()))
     })

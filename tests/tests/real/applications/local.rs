@@ -52,7 +52,7 @@ async fn long_real_drivers_on_this_machine_outlive_the_coordinator_but_not_for_e
     let view = Submit::sql(view);
     let made = libra.api.run("ann", &view, TIME_LIMIT).await?;
     ensure!(made.state == State::Succeeded, "{:?}", made.error);
-    let before = libra.api.session("ann").await?.application;
+    let before = libra.api.server_of("ann").await?;
 
     // The session survives a restart of the coordinator.
     libra.kill()?;
@@ -63,8 +63,8 @@ async fn long_real_drivers_on_this_machine_outlive_the_coordinator_but_not_for_e
         .await?;
     ensure!(read.state == State::Succeeded, "{:?}", read.error);
     ensure!(read.rows()[0][0] == "/opt/python", "{read:?}");
-    let after = libra.api.session("ann").await?.application;
-    ensure!(before.map(|it| it.id) == after.map(|it| it.id));
+    let after = libra.api.server_of("ann").await?;
+    ensure!(before["appId"].is_string() && before["appId"] == after["appId"]);
 
     // A closed session leaves no driver.
     ensure!(driver_pids(&libra)?.len() == 1);

@@ -66,16 +66,12 @@ async fn real_sessions_have_applications_of_their_own_and_share_no_fate() -> Res
                 .iter()
                 .find(|it| it.name == format!("libra {id}"));
             let found = found.context("no application")?;
-            let shown = api
-                .session(id)
-                .await?
-                .application
-                .context("no application")?;
+            let shown = api.server_of(id).await?;
             ensure!(
-                found.memory == memory && shown.id.as_ref() == Some(&found.id),
+                found.memory == memory && shown["appId"] == found.id,
                 "{found:?}, {shown:?}"
             );
-            Ok(found.cores == 2 && shown.executors == 2)
+            Ok(found.cores == 2 && shown["executors"] == 2)
         })
         .await?;
     }
@@ -105,12 +101,7 @@ async fn real_sessions_have_applications_of_their_own_and_share_no_fate() -> Res
         ensure!(ended.state == State::Succeeded, "{job}: {:?}", ended.error);
     }
     let after = api.session("bob").await?;
-    ensure!(
-        after.epoch > before.epoch
-            && after
-                .application
-                .is_some_and(|it| it.id == before.application.and_then(|it| it.id))
-    );
+    ensure!(after.epoch > before.epoch && after.endpoint == before.endpoint);
 
     let again = api.session("ann").await?;
     ensure!(

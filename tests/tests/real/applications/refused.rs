@@ -32,8 +32,8 @@ async fn wait_and_fail(spark: &Standalone) -> Result<String> {
     create_session(&libra.api, &large).await?.expect(&[201])?;
     let queued = libra.api.submit("large", &Submit::sql("SELECT 1")).await?;
     let waits_for = until_some("the session to say that it waits", TIME_LIMIT, || async {
-        let application = libra.api.session("large").await?.application;
-        Ok(application.and_then(|it| it.waits_for))
+        let shown = libra.api.server_of("large").await?;
+        Ok(shown["waitsFor"].as_str().map(str::to_owned))
     })
     .await?;
     ensure!(waits_for.contains("worker"), "{waits_for}");

@@ -79,7 +79,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     let api = &node.api;
     let write = kill_spark_in_commit(api, &mut dying, &folder).await?;
     ensure!(has_replaced_files(&folder)?, "the old files are lost");
-    admin(&node, &format!("endpoints add {}", other.endpoint())).await?;
+    admin(&node, &format!("servers add {}", other.endpoint())).await?;
     let error = api
         .ended(&write, TIME_LIMIT)
         .await?
@@ -110,7 +110,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         &["1 of the running statements wait"],
     )?;
     contains_all(&admin(&node, "locks list").await?, &[&write, "AGE"])?;
-    let remove = format!("endpoints remove {dead} --yes");
+    let remove = format!("servers remove {dead} --yes");
     contains_all(&admin(&node, &remove).await?, &["was removed", &release])?;
     let (_, error) = ended(api, "SELECT * FROM pay").await?;
     contains_all(&error, &[HALF_WRITTEN])?;

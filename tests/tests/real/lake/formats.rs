@@ -83,7 +83,6 @@ async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
         .set("spark.catalog.warehouse", "s3a://lake/warehouse")
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
-        .set("spark.launch.standby", 0)
         .set("spark.launch.config", serde_json::to_string(&of_batches)?)
         .env("SPARK_LOCAL_IP", "127.0.0.1");
     let (node, tokens) = start_with_rights(node).await?;

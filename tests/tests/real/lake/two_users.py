@@ -116,7 +116,7 @@ def a_session_moves_with_its_views(writer, reader):
     old = server(reader)
     with tempfile.NamedTemporaryFile("w") as token:
         print(TOKENS["admin"], file=token, flush=True)
-        command = [os.environ["LIBRA_TEST_BIN"], "admin", "--token-file", token.name, "endpoints"]
+        command = [os.environ["LIBRA_TEST_BIN"], "admin", "--token-file", token.name, "servers"]
         subprocess.run([*command, "drain", old], check=True)
         try:
             eventually(lambda: server(reader), server(writer), "the session's server", 60)

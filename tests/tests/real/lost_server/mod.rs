@@ -58,7 +58,7 @@ async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
 
     let (admin, endpoint) = (format!("127.0.0.1:{}", node.grpc()), other.endpoint());
     let endpoints = async |command, name| {
-        let output = libra(&["admin", "--endpoint", &admin, "endpoints", command, name]).await?;
+        let output = libra(&["admin", "--endpoint", &admin, "servers", command, name]).await?;
         output.expect(0).map(drop)
     };
     let drained = used.endpoint();

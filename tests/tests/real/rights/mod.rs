@@ -204,7 +204,6 @@ async fn long_real_rights_hold_in_applications_of_sessions() -> Result<()> {
         .set("libra.session.mode", "ISOLATED")
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", home)
-        .set("spark.launch.standby", 0)
         .env("SPARK_LOCAL_IP", "127.0.0.1");
     run_with_rights(node, "real/rights/application.py", &[]).await?;
     Ok(())

@@ -28,7 +28,7 @@ def on_each_server(user):
     for _ in range(50):
         spark = session(user)
         sessions[spark.conf.get("spark.connect.grpc.binding.port")] = spark
-        if len(sessions) == shell("libra admin endpoints list").count("sc://"):
+        if len(sessions) == shell("libra admin servers list").count("sc://"):
             return list(sessions.values())
     raise AssertionError(f"sessions only on {list(sessions)}")
 

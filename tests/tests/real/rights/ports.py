@@ -384,18 +384,18 @@ def bob_does_not_change_the_answers_of_others():
     assert has_open_default("bob")
 
     for value in ("shared", "per-user"):
-        shell(f"libra admin settings set session.default {value}")
+        shell(f"libra admin server-groups set default --sharing {value}")
         # If the setting came back before Bob's own session is closed, he would find its state again.
         deadline = time.monotonic() + RECORDED_WITHIN
         while has_open_default("bob"):
             assert time.monotonic() < deadline, "Bob's session is not closed"
             time.sleep(0.1)
         findings = shell("libra admin doctor || true")
-        assert ("session.default is shared" in findings) == (value == "shared"), findings
+        assert ("the sharing level is shared" in findings) == (value == "shared"), findings
         try:
             rows = bob("SELECT * FROM mydata")
         except RuntimeError as error:
-            assert "session.default was changed" in str(error), error
+            assert "the sharing level was changed" in str(error), error
         else:
             raise AssertionError(f"Bob was not told that his view is gone: {rows}")
         assert bob("SELECT current_schema()") == [("default",)]
@@ -403,7 +403,7 @@ def bob_does_not_change_the_answers_of_others():
     call("bob", "DELETE", "sessions/default")
     # The administrator's session has ended too, so this statement may be refused.
     first = call("admin", "POST", "sessions/default/statements?wait=40", {"code": "SELECT 1"})
-    assert first["state"] == "succeeded" or "session.default was changed" in first["error"]["message"], first
+    assert first["state"] == "succeeded" or "the sharing level was changed" in first["error"]["message"], first
     admin("DROP TABLE mydata")
     admin("REVOKE SELECT ON SCHEMA elsewhere FROM bob")
 

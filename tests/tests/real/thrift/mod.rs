@@ -80,7 +80,6 @@ async fn long_real_the_sessions_of_a_user_share_an_application() -> Result<()> {
         .set("libra.session.timeout-minutes", 1.5)
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
-        .set("spark.launch.standby", 0)
         .env("SPARK_LOCAL_IP", "127.0.0.1")
         .start()
         .await?;

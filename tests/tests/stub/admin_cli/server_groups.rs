@@ -80,7 +80,7 @@ async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<(
     let shown = run_admin_at(&at, "server-groups show etl -o json").await?;
     let expected = json!({
         "min": 0, "max": 2, "spare": 0, "idleMinutes": 1.5, "maxAgeHours": 24.0, "slots": 0,
-        "exclusive": false, "config": { "spark.a": "x=y" }
+        "source": "launcher", "sharing": "auto", "config": { "spark.a": "x=y" }
     });
     assert_eq!(shown.json()?["settings"], expected);
     says(&node, "pools set reports --server-group x", 2, "etl").await?;

@@ -81,7 +81,7 @@ pub async fn run(options: &Options) -> Result<Report> {
 
     let libra = coordinator(&cluster);
     let libra = libra
-        .set("spark.launch.standby", options.standby)
+        .set("spark.server-groups.default.spare", options.standby)
         .start()
         .await?;
     for turn in 0..options.turns {

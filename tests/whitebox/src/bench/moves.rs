@@ -95,7 +95,7 @@ async fn turn(binary: PathBuf, servers: &[SparkServer], time: Duration) -> Resul
     let view = format!("CREATE TEMPORARY VIEW nap (slept) AS {QUERY}");
     try_join_all(sessions.iter().map(|it| it.run(&view))).await?;
     let (admin, second) = (format!("127.0.0.1:{}", node.grpc()), servers[1].endpoint());
-    libra(&["admin", "--endpoint", &admin, "endpoints", "add", &second])
+    libra(&["admin", "--endpoint", &admin, "servers", "add", &second])
         .await?
         .expect(0)?;
     let began = Instant::now();

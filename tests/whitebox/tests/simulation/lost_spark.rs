@@ -44,7 +44,13 @@ pub(crate) async fn spark_servers_die(world: World) -> Result<()> {
         inside
             .service
             .servers
-            .add_endpoint(&caller, &second, 0)
+            .add_server(
+                &caller,
+                libra_proto::admin::AddServerRequest {
+                    connection: second,
+                    ..Default::default()
+                },
+            )
             .await
     });
     added.await??;

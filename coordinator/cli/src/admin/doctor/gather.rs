@@ -65,7 +65,7 @@ pub(super) async fn gather(client: &mut Client) -> Result<Facts, AdminError> {
             server: "any server".to_owned(),
             promise: "All promises about tables and cores".to_owned(),
             reason: error.to_string(),
-            cure: "libra admin endpoints promises".to_owned(),
+            cure: "libra admin servers promises".to_owned(),
             ..Promise::default()
         }],
     };

@@ -10,7 +10,7 @@ use libra_doctor::{Check, Facts, Finding, Severity};
 use libra_proto::admin::Promise;
 use serde::Serialize;
 
-use crate::admin::endpoints::promise_row;
+use crate::admin::servers::promise_row;
 use crate::output::{Cell, Page, Printable, Tone, count, json_name};
 
 #[derive(Debug, Clone, Serialize)]

@@ -11,6 +11,7 @@ use libra_proto::admin::{
     FsyncDiagnosis, LeaseDiagnosis, LockState, Node, NodeRole, NodeState, PluginState,
     RaftDiagnosis, Reachable, SettingDiagnosis, TableLock, Totals,
 };
+use libra_proto::registry::Sharing;
 
 use super::{Check, Facts, Severity, judge, listed};
 use crate::facts::{Clock, NodeFacts, Reply};
@@ -278,30 +279,24 @@ fn the_doctor_names_the_command_that_makes_file_and_cluster_agree() {
 #[test]
 fn a_shared_default_is_a_problem_with_rights() {
     let problem: Expected = &[(Check::Settings, Severity::Problem, None, "rights are on")];
-    for (mode, default, rights, expected) in [
-        ("SHARED", "shared", "on", problem),
-        ("SHARED", "shared", "off", &[]),
-        ("SHARED", "per-user", "on", &[]),
-        ("ISOLATED", "shared", "on", &[]),
+    for (level, rights, expected) in [
+        (Sharing::Shared, "on", problem),
+        (Sharing::Shared, "off", &[]),
+        (Sharing::PerUser, "on", &[]),
+        (Sharing::PerSession, "on", &[]),
     ] {
         let mut facts = healthy(3);
+        server_groups::add_default(&mut facts, level);
         for node in &mut facts.nodes {
             let Reply::Direct { diagnosis, .. } = &mut node.reply else {
                 continue;
             };
-            let settings = [
-                ("session.mode", mode),
-                ("session.default", default),
-                ("rights", rights),
-            ];
-            diagnosis.settings = settings
-                .map(|(name, value)| SettingDiagnosis {
-                    key: format!("libra.{name}"),
-                    in_force: value.to_owned(),
-                    ..SettingDiagnosis::default()
-                })
-                .into();
+            diagnosis.settings = vec![SettingDiagnosis {
+                key: "libra.rights".to_owned(),
+                in_force: rights.to_owned(),
+                ..SettingDiagnosis::default()
+            }];
         }
-        assert_found(&format!("{mode} {default} {rights}"), &facts, expected);
+        assert_found(&format!("{level:?} {rights}"), &facts, expected);
     }
 }

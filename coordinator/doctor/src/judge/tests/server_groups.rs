@@ -2,8 +2,9 @@
 
 use libra_proto::admin::{
     BlockedSession, FailedStarts, Server, ServerGroup, ServerGroupKind, ServerGroupSettings,
-    ServerState, SettingDiagnosis,
+    ServerState,
 };
+use libra_proto::registry::Sharing;
 
 use super::{Facts, Row, change_all};
 use crate::judge::Check::{Servers, Spark};
@@ -27,7 +28,7 @@ fn add_group<'a>(facts: &'a mut Facts, states: &[ServerState]) -> &'a mut Server
         servers: servers.collect(),
         ..ServerGroup::default()
     });
-    &mut facts.server_groups[0]
+    facts.server_groups.last_mut().unwrap()
 }
 
 fn fail_three_starts(group: &mut ServerGroup) {
@@ -46,14 +47,15 @@ fn pin(group: &mut ServerGroup) {
     });
 }
 
-fn share_default(facts: &mut Facts) {
-    let settings =
-        [("mode", "SHARED"), ("default", "shared")].map(|(name, value)| SettingDiagnosis {
-            key: format!("libra.session.{name}"),
-            in_force: value.to_owned(),
-            ..SettingDiagnosis::default()
-        });
-    change_all(facts, |it| it.settings = settings.to_vec());
+pub(super) fn add_default(facts: &mut Facts, level: Sharing) {
+    facts.server_groups.push(ServerGroup {
+        name: "default".to_owned(),
+        settings: Some(ServerGroupSettings {
+            sharing: level.into(),
+            ..ServerGroupSettings::default()
+        }),
+        ..ServerGroup::default()
+    });
 }
 
 pub(super) const ROWS: &[Row] = &[
@@ -125,7 +127,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "all share a session, and the group may grow",
         |facts| {
-            share_default(facts);
+            add_default(facts, Sharing::Shared);
             add_group(facts, &[]);
         },
         &[(Servers, Note, None, "a session uses one server")],
@@ -133,7 +135,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "all share a session on the only fixed server",
         |facts| {
-            share_default(facts);
+            add_default(facts, Sharing::Shared);
             add_group(facts, &[ServerState::Ready]).settings = None;
         },
         &[],

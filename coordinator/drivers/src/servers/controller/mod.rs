@@ -316,7 +316,7 @@ impl Controller {
             Act::Forget => true,
         };
         let id = id.clone();
-        is_gone.then(|| Change::RemoveServer(RemoveServer { id }))
+        is_gone.then(|| Change::RemoveServer(RemoveServer { id, force: false }))
     }
 }
 

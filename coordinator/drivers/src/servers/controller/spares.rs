@@ -8,7 +8,7 @@ use libra_proto::registry::command::Kind as Change;
 use libra_proto::registry::{EndServer, ServerRecord, ServerState};
 use libra_proto::types::stored_group;
 use libra_raft::registry::Registry;
-use libra_service::{GroupLoad, launch_conf, put_server, settings_of_group};
+use libra_service::{GroupLoad, launch_conf, put_server};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -65,11 +65,10 @@ fn plan(registry: &Registry, config: &Config, now_ms: u64) -> Plan {
     let mut plan = Plan::default();
     let mut kept = Vec::new();
     for name in registry.server_group_names().filter(|_| !is_cluster_full) {
-        let Some(settings) = settings_of_group(registry, config, name).filter(|it| it.exclusive)
-        else {
+        let Some(settings) = registry.group_settings(name).filter(|it| it.is_exclusive()) else {
             continue;
         };
-        let conf = launch_conf(config, &settings, &BTreeMap::new());
+        let conf = launch_conf(config, settings, &BTreeMap::new());
         let servers: Vec<_> = registry.launched_in(name).collect();
         let is_current = |it: &ServerRecord| {
             it.outdated_reason.is_empty()
@@ -77,7 +76,7 @@ fn plan(registry: &Registry, config: &Config, now_ms: u64) -> Plan {
                     .why_outdated(it, &conf, settings.max_age_ms, now_ms)
                     .is_none()
         };
-        let (spares, missing) = decide::spares(&servers, &settings, is_current);
+        let (spares, missing) = decide::spares(&servers, settings, is_current);
         kept.extend(spares);
         if missing > 0
             && GroupLoad::failed_starts(registry, name, now_ms)

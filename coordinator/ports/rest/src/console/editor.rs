@@ -6,7 +6,7 @@ use axum::response::Response;
 use libra_proto::registry::Mode;
 use libra_proto::secrets;
 use libra_proto::sql::{self, KEYWORDS};
-use libra_proto::types::{JobId, SessionId, UserName};
+use libra_proto::types::{DEFAULT_GROUP, JobId, SessionId, UserName};
 use libra_service::{
     NameQuery, Role, ServiceError, SessionFilter, StatementFilter, client_session_id,
 };
@@ -130,7 +130,7 @@ async fn sessions(visit: &Visit, chosen: Option<String>) -> Result<Markup, Servi
         )
     };
     if is_shared {
-        let (default, meaning) = if services.sessions.has_default_per_user() {
+        let (default, meaning) = if services.sessions.has_default_per_user(DEFAULT_GROUP) {
             (
                 "default, as in my REST calls",
                 "Both are yours alone. Each keeps its own USE, SET and temporary views.",

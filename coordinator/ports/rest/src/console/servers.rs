@@ -5,7 +5,6 @@ use libra_proto::admin::{
     Server, ServerGroup, ServerGroupChange, ServerGroupKind, ServerGroupSample,
     ServerGroupSettings, TableLock,
 };
-use libra_proto::fields::FieldTable;
 use libra_service::SparkServer;
 use maud::{Markup, html};
 
@@ -55,7 +54,7 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
     };
     let kind = match group.kind() {
         ServerGroupKind::Elastic => "servers come and go with the load",
-        ServerGroupKind::Exclusive => "a server for each session",
+        ServerGroupKind::Exclusive => "a server for each session or user",
         ServerGroupKind::Fixed | ServerGroupKind::Unspecified => "fixed servers",
     };
     let mut known = vec![
@@ -98,7 +97,8 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
 }
 
 fn settings(settings: &ServerGroupSettings) -> Vec<(&'static str, Markup)> {
-    let values: Vec<_> = ServerGroupSettings::text_fields()
+    let values: Vec<_> = settings
+        .shown_fields()
         .map(|it| format!("{} {}", it.name, it.text(settings)))
         .collect();
     let mut known = vec![("Settings", html! { (values.join(", ")) })];

@@ -4,8 +4,9 @@ use axum::response::Response;
 use libra_api::Session;
 use libra_proto::admin::SessionState;
 use libra_proto::registry::Mode;
+use libra_proto::secrets::redact;
 use libra_proto::types::UserName;
-use libra_service::{Role, SessionFilter, StatementFilter};
+use libra_service::{Role, SessionFilter, SessionSnapshot, StatementFilter};
 use maud::{Markup, html};
 
 use super::listing::{Listing, PAGE_ROWS};
@@ -103,7 +104,7 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
             }
         }
         @if let Some(error) = &session.error { pre.error { (error.error_class) ": " (error.message) } }
-        (about(&session, snapshot.client, visit.is_admin()))
+        (about(&session, &snapshot, visit.is_admin()))
         @if !session.resets.is_empty() {
             section {
                 h2 { "Resets" }
@@ -138,11 +139,11 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
     Ok(visit.page(&session.session_id, "/sessions", &content))
 }
 
-fn about(session: &Session, client: &str, is_admin: bool) -> Markup {
+fn about(session: &Session, snapshot: &SessionSnapshot, is_admin: bool) -> Markup {
     let text = |text: &str| html! { (text) };
     let mut known = vec![
         ("User", text(&session.user)),
-        ("Client", text(client)),
+        ("Client", text(snapshot.client)),
         (
             "Node",
             html! { (session.owner.node_id) " (" (session.owner.http) ")" },
@@ -159,26 +160,30 @@ fn about(session: &Session, client: &str, is_admin: bool) -> Markup {
             },
         ),
     ];
-    if let Some(application) = &session.application {
-        let id = application.id.as_deref().unwrap_or("no id yet");
-        let shown = html! { (id) " " (state(&application.state)) };
-        known.push(("Application", shown));
-        if let Some(waits_for) = &application.waits_for {
-            known.push(("Waits for", text(waits_for)));
+    if let Some(server) = &snapshot.server {
+        if !server.waits_for().is_empty() {
+            known.push(("Waits for", text(&redact(server.waits_for()))));
         }
-        known.push(("Executors", html! { (application.executors) }));
+        if let Some(driver) = &server.driver {
+            known.push(("Id in Spark", text(&driver.spark_application_id)));
+            known.push(("Executors", html! { (driver.executors) }));
+        }
     }
-    if let Some(link) = spark_page(session).filter(|_| is_admin) {
+    if let Some(link) = spark_page(snapshot).filter(|_| is_admin) {
         known.push(("Spark's page", link));
     }
     facts(&known)
 }
 
 /// The link to Spark's own web UI. For admins only, because the UI shows the work of all users.
-pub(super) fn spark_page(session: &Session) -> Option<Markup> {
-    let application = session.application.as_ref();
-    let own = application.and_then(|application| application.ui_url.as_deref());
-    let url = own.or(session.spark_ui_url.as_deref())?;
+pub(super) fn spark_page(session: &SessionSnapshot) -> Option<Markup> {
+    let driver = session.server.as_ref().and_then(|it| it.driver.as_ref());
+    let reported = driver.map(|it| &it.ui_url).filter(|it| !it.is_empty());
+    let url = reported.or(session
+        .record
+        .incarnation
+        .as_ref()
+        .map(|it| &it.spark_ui_url))?;
     let is_web = url.starts_with("http://") || url.starts_with("https://");
     is_web.then(|| html! { a href=(url) rel="noreferrer" target="_blank" { (url) } })
 }

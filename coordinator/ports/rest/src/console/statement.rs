@@ -38,7 +38,7 @@ use crate::extract::StatementPath;
 use crate::extract::accept::{ARROW, CSV, JSON};
 use crate::problem::Problem;
 use crate::routes::present::{RowOptions, columns, statement_with_rows};
-use crate::routes::{AnyHead, result, sessions, unbuffered};
+use crate::routes::{AnyHead, result, unbuffered};
 
 /// Number of rows on the page.
 const DEFAULT_ROWS: u64 = 100;
@@ -390,7 +390,7 @@ async fn about(visit: &Visit, statement: &StatementSnapshot) -> Markup {
             .sessions
             .session(&visit.caller, &session)
             .await
-        && let Some(link) = spark_page(&sessions::view(&visit.caller, &session))
+        && let Some(link) = spark_page(&session)
     {
         known.push(("Spark's page", link));
     }

@@ -52,6 +52,7 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
         .routes(routes!(sessions::list, sessions::create))
         .routes(routes!(sessions::get, sessions::close))
+        .routes(routes!(sessions::server))
         .routes(routes!(statements::list_of_session, statements::submit))
         .routes(routes!(statements::list_all))
         .routes(routes!(statements::get))

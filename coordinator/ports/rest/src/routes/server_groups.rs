@@ -41,7 +41,7 @@ pub(crate) async fn get(
 
 /// Creates a server group, or replaces all its settings.
 ///
-/// Servers with another `config` are replaced. With settings, `default` launches its servers instead of using fixed ones.
+/// Servers with another `config` are replaced. `source` and `sharing` stay unless the body has them.
 #[utoipa::path(put, path = "/api/v1/server-groups/{name}", operation_id = "putServerGroup", tag = "server groups",
     request_body = PutServerGroupRequest,
     responses(
@@ -102,7 +102,7 @@ pub(crate) async fn replace(
 
 /// Deletes a server group, closes its sessions and ends its servers.
 ///
-/// `default` only loses its settings, and follows `spark.remote` or `spark.launch` again.
+/// `default` gets the settings of the node's file instead.
 #[utoipa::path(delete, path = "/api/v1/server-groups/{name}", operation_id = "deleteServerGroup",
     tag = "server groups",
     responses(

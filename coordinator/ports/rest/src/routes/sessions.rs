@@ -5,14 +5,15 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{
-    ActiveStatement, Application, CreateSessionRequest, Error, Move, Owner, Reset, Session,
-    SessionList, StatementCounts, Timestamp,
+    ActiveStatement, CreateSessionRequest, Error, Move, Owner, Reset, Session, SessionList,
+    StatementCounts, Timestamp,
 };
-use libra_proto::registry::{ServerRecord, ServerState};
+use libra_proto::admin::Server;
 use libra_proto::secrets;
 use libra_proto::types::{JobId, SessionId, UserName};
 use libra_service::{Caller, NewSession, SessionFilter, SessionSnapshot, losses};
 
+use super::message::respond;
 use super::{Head, NoQuery};
 use crate::Api;
 use crate::extract::paths::parse_id;
@@ -91,9 +92,28 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     Ok(Json(view).into_response())
 }
 
+/// Shows the Spark server on which a session runs.
+#[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/server", operation_id = "getServerOfSession", tag = "sessions",
+    responses(
+        (status = 200, description = "The server", body = Server),
+        (status = 404, description = "No such session, or it has no server now"),
+    ))]
+pub(crate) async fn server(
+    State(api): State<Api>,
+    SessionPath(id): SessionPath,
+    NoQuery(caller): NoQuery,
+) -> Result<Response, Problem> {
+    let server = api
+        .services()
+        .sessions
+        .server_of_session(&caller, &id)
+        .await?;
+    Ok(respond(server))
+}
+
 /// Shows a session.
 ///
-/// In SHARED mode, `default` always exists. If `session.default` is `per-user`, it is the caller's own session.
+/// In SHARED mode, `default` always exists. Unless the sharing level is `shared`, it is the caller's own session.
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}", operation_id = "getSession", tag = "sessions",
     responses(
         (status = 200, description = "The session", body = Session),
@@ -165,12 +185,15 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
         epoch: record.epoch,
         server_group: record.group().to_owned(),
         parked: record.is_parked(),
-        endpoint: record.endpoint.clone(),
+        endpoint: snapshot
+            .server
+            .as_ref()
+            .map_or(&record.endpoint, |it| &it.id)
+            .clone(),
         spark_session_id: record.spark_session_id.clone(),
         app_id: known(incarnation.app_id),
         spark_version: known(incarnation.spark_version),
         spark_ui_url: known(incarnation.spark_ui_url),
-        application: snapshot.application.as_ref().map(application),
         conf: secrets::redact_conf(&record.conf),
         created_at: Timestamp::at(record.created_at_ms),
         last_activity: Timestamp::at(record.last_activity_ms),
@@ -187,24 +210,6 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
     }
 }
 
-fn application(record: &ServerRecord) -> Application {
-    let driver = record.driver.clone().unwrap_or_default();
-    let known = |text: String| (!text.is_empty()).then_some(text);
-    let waits_for = known(record.waits_for().to_owned());
-    let state = match record.state() {
-        _ if waits_for.is_some() => "waiting",
-        ServerState::Ready => "running",
-        ServerState::Starting | ServerState::Ending | ServerState::Unspecified => "starting",
-    };
-    Application {
-        id: known(driver.spark_application_id),
-        state: state.into(),
-        waits_for,
-        ui_url: known(driver.ui_url),
-        executors: driver.executors,
-    }
-}
-
 /// The field `user` of a body.
 pub(super) fn user(in_body: Option<String>) -> Result<Option<UserName>, Problem> {
     in_body.map(|it| parse_id("user", &it)).transpose()
@@ -215,7 +220,7 @@ mod tests {
     use libra_proto::admin::SessionState;
     use tokio::time::Instant;
 
-    use libra_proto::registry::{Driver, Incarnation, SessionRecord, StatementError};
+    use libra_proto::registry::{Incarnation, SessionRecord, StatementError};
 
     use super::*;
 
@@ -240,17 +245,7 @@ mod tests {
             counts: Default::default(),
             active: Vec::new(),
             spark_state: None,
-            application: Some(ServerRecord {
-                state: ServerState::Ready.into(),
-                driver: Some(Driver {
-                    spark_application_id: "app-1".to_owned(),
-                    ui_url: "http://ui".to_owned(),
-                    executors: 2,
-                    token: "secret".to_owned(),
-                    ..Driver::default()
-                }),
-                ..ServerRecord::default()
-            }),
+            server: None,
         };
         let caller = Caller::anonymous(Instant::now());
         let json = serde_json::to_value(view(&caller, &snapshot)).unwrap();
@@ -258,11 +253,9 @@ mod tests {
         let names: Vec<_> = json.as_object().unwrap().keys().cloned().collect();
         assert_eq!(
             names.join(" "),
-            "activeStatements appId application conf createdAt endpoint epoch error lastActivity mode moves owner \
+            "activeStatements appId conf createdAt endpoint epoch error lastActivity mode moves owner \
              parked resets serverGroup \
              sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays user"
         );
-        let application = r#"{"executors":2,"id":"app-1","state":"running","uiUrl":"http://ui"}"#;
-        assert_eq!(json["application"].to_string(), application);
     }
 }

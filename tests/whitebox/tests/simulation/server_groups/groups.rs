@@ -35,6 +35,7 @@ pub(crate) const SETUP: Setup = Setup {
         "spark.server-groups.bi.slots=2",
         "spark.server-groups.bi.idle-minutes=0.25",
         "spark.server-groups.bi.max-age-hours=0.1",
+        "spark.server-groups.default.sharing=per-session",
         "spark.server-groups.default.max=1",
         "spark.server-groups.default.slots=2",
         "spark.server-groups.default.idle-minutes=0.25",

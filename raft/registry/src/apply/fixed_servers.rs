@@ -1,4 +1,4 @@
-//! The commands of `libra admin endpoints`: they add and remove fixed servers, and change shared ones.
+//! The commands of `libra admin servers`: they add and remove fixed servers, and change shared ones.
 //!
 //! A registry without fixed servers accepts any endpoint that a node names.
 
@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use libra_proto::events::{EndpointChanged, EndpointRemoved, SessionWasReset, event};
 use libra_proto::registry::{
-    EndpointField, EndpointRecord, FailSession, PutEndpoint, Rejection, RejectionCode,
-    RelocateSession, RemoveEndpoint, SeedEndpoints, ServerRecord, SessionState, applied,
+    AddServers, ChangeServer, FailSession, Rejection, RejectionCode, RelocateSession, ServerRecord,
+    SessionState, applied,
 };
 use libra_proto::types::{ErrorClass, parked_endpoint};
 
@@ -16,52 +16,47 @@ use super::{Outcome, Step, done, malformed};
 use crate::error::{over_limit, reject};
 
 impl Step<'_> {
-    pub(super) fn seed_endpoints(&mut self, command: &SeedEndpoints) -> Outcome {
-        command.endpoints.iter().try_for_each(check)?;
-        if command.endpoints.is_empty() || self.registry.fixed_servers().next().is_some() {
-            return Ok(done(false));
+    pub(super) fn add_servers(&mut self, command: &AddServers) -> Outcome {
+        for server in &command.servers {
+            if server.id.is_empty() || !server.is_fixed() {
+                return Err(malformed("server"));
+            }
+            self.check_group(server.group())?;
         }
-        for endpoint in &command.endpoints {
-            if self.registry.server(&endpoint.name).is_none() {
-                self.set_endpoint(endpoint.clone().into());
-            }
-        }
-        Ok(done(true))
-    }
-
-    pub(super) fn put_endpoint(&mut self, command: &PutEndpoint) -> Outcome {
-        let endpoint = command.endpoint.as_ref();
-        let endpoint = endpoint.ok_or_else(|| malformed("endpoint"))?;
-        check(endpoint)?;
-        let present = self.registry.shared_server(&endpoint.name);
-        let is_part = !command.changed.is_empty();
-        let wanted = if is_part {
-            let unknown = || reject(RejectionCode::UnknownEndpoint, endpoint.name.as_str());
-            let mut wanted = present.cloned().ok_or_else(unknown)?;
-            for field in command.changed() {
-                match field {
-                    EndpointField::Unspecified => {}
-                    EndpointField::Slots => wanted.slots = endpoint.slots,
-                    EndpointField::Draining => wanted.draining = endpoint.draining,
-                }
-            }
-            wanted
-        } else {
-            endpoint.clone().into()
-        };
-        let changed = present != Some(&wanted);
-        if changed {
-            let drains = wanted.draining;
-            let is_news = wanted.is_elastic() && present.is_some_and(|it| it.draining != drains);
-            self.set_endpoint(wanted);
-            if is_news {
-                self.drain_on_request(&endpoint.name, drains);
-            }
+        let mut added = command.servers.clone();
+        added.retain(|it| {
+            let is_seeded = command.is_seed && self.registry.fixed_in(it.group()).next().is_some();
+            !is_seeded && self.registry.server(&it.id).is_none()
+        });
+        let changed = !added.is_empty();
+        for server in added {
+            self.store_shared_server(server);
         }
         Ok(done(changed))
     }
 
-    fn set_endpoint(&mut self, mut server: ServerRecord) {
+    pub(super) fn change_shared_server(&mut self, command: &ChangeServer) -> Outcome {
+        let id = command.id.as_str();
+        let present = self.registry.shared_server(id);
+        let present = present.ok_or_else(|| reject(RejectionCode::UnknownEndpoint, id))?;
+        let draining = command.draining.unwrap_or(present.draining);
+        let wanted = ServerRecord {
+            slots: command.slots.unwrap_or(present.slots),
+            draining,
+            ..present.clone()
+        };
+        if wanted == *present {
+            return Ok(done(false));
+        }
+        let concerns_scaling = present.is_elastic() && present.draining != draining;
+        self.store_shared_server(wanted);
+        if concerns_scaling {
+            self.drain_on_request(id, draining);
+        }
+        Ok(done(true))
+    }
+
+    fn store_shared_server(&mut self, mut server: ServerRecord) {
         server.revision = server.revision.saturating_add(server.is_elastic().into());
         let (name, slots, draining) = (server.id.clone(), server.slots, server.draining);
         let made = self
@@ -79,25 +74,14 @@ impl Step<'_> {
         }));
     }
 
-    pub(super) fn remove_endpoint(&mut self, command: &RemoveEndpoint) -> Outcome {
-        let name = command.name.as_str();
-        if !self
-            .registry
-            .server(name)
-            .is_some_and(ServerRecord::is_fixed)
-        {
-            return Err(reject(RejectionCode::UnknownEndpoint, name));
-        }
-        if self.registry.fixed_servers().count() == 1 {
-            return Err(reject(RejectionCode::LastEndpoint, name));
-        }
+    pub(super) fn remove_fixed_server(&mut self, name: &str, force: bool) -> Outcome {
         let live = self.registry.live_sessions_at(name);
         let live: Vec<(String, u64)> = live.map(|s| (s.session_id.clone(), s.epoch)).collect();
         let running = self.registry.running_statements();
         let left_behind = running.filter(|it| it.left_behind_in.is_some() && it.endpoint == name);
         let moved: BTreeSet<String> = left_behind.map(|it| it.session_id.clone()).collect();
         let count = (live.len() + moved.len()) as u64;
-        if count > 0 && !command.force {
+        if count > 0 && !force {
             return Err(over_limit(RejectionCode::EndpointInUse, name, count));
         }
         self.registry.records.servers.remove(name);
@@ -174,11 +158,4 @@ impl Step<'_> {
             Err(reject(RejectionCode::UnknownEndpoint, endpoint))
         }
     }
-}
-
-fn check(endpoint: &EndpointRecord) -> Result<(), Rejection> {
-    if endpoint.name.is_empty() {
-        return Err(malformed("name"));
-    }
-    Ok(())
 }

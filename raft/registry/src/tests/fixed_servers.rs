@@ -8,30 +8,31 @@ use super::events::event_texts;
 
 const OTHER: &str = "sc://other:15002";
 
-pub(super) fn endpoint(name: &str, slots: u32) -> EndpointRecord {
-    EndpointRecord {
-        name: name.to_owned(),
+fn fixed(address: &str, slots: u32) -> ServerRecord {
+    ServerRecord {
         slots,
-        ..EndpointRecord::default()
+        ..ServerRecord::fixed(address)
     }
 }
 
-fn put(endpoint: EndpointRecord) -> Kind {
-    Kind::PutEndpoint(PutEndpoint {
-        endpoint: Some(endpoint),
-        ..PutEndpoint::default()
+pub(super) fn change(id: &str, slots: Option<u32>, draining: Option<bool>) -> Kind {
+    Kind::ChangeServer(ChangeServer {
+        id: id.to_owned(),
+        slots,
+        draining,
     })
 }
 
-fn seed(endpoints: &[EndpointRecord]) -> Kind {
-    Kind::SeedEndpoints(SeedEndpoints {
-        endpoints: endpoints.to_vec(),
+pub(super) fn seed(servers: &[ServerRecord]) -> Kind {
+    Kind::AddServers(AddServers {
+        servers: servers.to_vec(),
+        is_seed: true,
     })
 }
 
-fn remove(name: &str, force: bool) -> Kind {
-    Kind::RemoveEndpoint(RemoveEndpoint {
-        name: name.to_owned(),
+fn remove(id: &str, force: bool) -> Kind {
+    Kind::RemoveServer(RemoveServer {
+        id: id.to_owned(),
         force,
     })
 }
@@ -49,17 +50,17 @@ fn at(endpoint: &str, create: Kind) -> Kind {
 #[test]
 fn endpoints_are_seeded_only_once() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[endpoint(OTHER, 0)]));
+    bench.done(seed(&[fixed(OTHER, 0)]));
     let names: Vec<_> = bench.registry.servers().map(|it| &it.id).collect();
     assert_eq!(names, [OTHER]);
-    bench.done(seed(&[endpoint("sc://third:1", 0)]));
+    bench.done(seed(&[fixed("sc://third:1", 0)]));
     assert_eq!(bench.registry.servers().count(), 1);
 }
 
 #[test]
 fn each_has_its_own_slots_or_those_of_the_settings() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[endpoint(ENDPOINT, 0), endpoint(OTHER, 1)]));
+    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 1)]));
     assert_eq!(bench.registry.demand(ENDPOINT).slots, 3);
     assert_eq!(bench.registry.demand(OTHER).slots, 1);
     bench.done(at(OTHER, create("a", "spark-a")));
@@ -67,7 +68,7 @@ fn each_has_its_own_slots_or_those_of_the_settings() {
     bench.done(submit("a", "op-1"));
     bench.done(submit("a", "op-2"));
     assert_eq!(bench.registry.demand(OTHER).taken, 1, "the referee");
-    bench.done(put(endpoint(OTHER, 2)));
+    bench.done(change(OTHER, Some(2), None));
     assert_eq!(
         event_texts(&bench),
         [format!(
@@ -81,13 +82,9 @@ fn each_has_its_own_slots_or_those_of_the_settings() {
 #[test]
 fn a_drained_one_takes_no_new_sessions() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[endpoint(ENDPOINT, 0), endpoint(OTHER, 0)]));
+    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 0)]));
     bench.open("a", "spark-a");
-    let drained = EndpointRecord {
-        draining: true,
-        ..endpoint(ENDPOINT, 0)
-    };
-    bench.done(put(drained));
+    bench.done(change(ENDPOINT, None, Some(true)));
     let refusal = bench.refused(create("b", "spark-b"));
     assert_eq!(refusal.code(), RejectionCode::UnknownEndpoint);
     bench.done(at(OTHER, create("b", "spark-b")));
@@ -97,7 +94,7 @@ fn a_drained_one_takes_no_new_sessions() {
 #[test]
 fn one_in_use_is_removed_by_force_only_and_the_last_one_never() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[endpoint(ENDPOINT, 0), endpoint(OTHER, 0)]));
+    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 0)]));
     bench.open("a", "spark-a");
     let refusal = bench.refused(remove(ENDPOINT, false));
     assert_eq!(
@@ -108,14 +105,14 @@ fn one_in_use_is_removed_by_force_only_and_the_last_one_never() {
     assert_eq!(bench.session("a").state(), SessionState::Failed);
     let refusal = bench.refused(remove(OTHER, true));
     assert_eq!(refusal.code(), RejectionCode::LastEndpoint);
-    let refusal = bench.refused(remove(ENDPOINT, true));
+    let refusal = bench.refused(change(ENDPOINT, Some(1), None));
     assert_eq!(refusal.code(), RejectionCode::UnknownEndpoint);
 }
 
 #[test]
 fn an_idle_session_starts_anew_on_another() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[endpoint(ENDPOINT, 0), endpoint(OTHER, 0)]));
+    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 0)]));
     bench.open("a", "spark-a");
     bench.run("op-1");
     let relocate = Kind::RelocateSession(RelocateSession {
@@ -132,4 +129,35 @@ fn an_idle_session_starts_anew_on_another() {
     assert_eq!((session.endpoint.as_str(), session.epoch), (OTHER, 2));
     assert_eq!(session.state(), SessionState::Starting);
     assert_eq!(session.resets.len(), 1);
+}
+
+#[test]
+fn a_group_with_addresses_has_its_own_servers_and_slots_until_it_is_removed() {
+    let mut bench = Bench::new(Mode::Isolated, 3);
+    bench.done(seed(&[fixed(ENDPOINT, 0)]));
+    let name = "etl".to_owned();
+    let add = seed(&[ServerRecord {
+        server_group: name.clone(),
+        ..fixed(OTHER, 0)
+    }]);
+    assert_eq!(bench.code(add.clone()), RejectionCode::ServerGroupNotFound);
+    bench.done(Kind::PutServerGroup(PutServerGroup {
+        name: name.clone(),
+        settings: Some(ServerGroupSettings {
+            has_addresses: true,
+            slots: 7,
+            ..ServerGroupSettings::defaults()
+        }),
+        ..PutServerGroup::default()
+    }));
+    bench.done(add);
+    assert_eq!(bench.registry.demand(OTHER).slots, 7);
+    assert_eq!(
+        bench.code(at(OTHER, create("a", "spark-a"))),
+        RejectionCode::UnknownEndpoint,
+        "the session is of the group `default`"
+    );
+    assert_eq!(bench.code(remove(OTHER, true)), RejectionCode::LastEndpoint);
+    bench.done(Kind::RemoveServerGroup(RemoveServerGroup { name }));
+    assert!(bench.registry.server(OTHER).is_none());
 }

@@ -1,0 +1,212 @@
+//! `libra admin servers …`.
+
+use chrono::{DateTime, Utc};
+use clap::{Args, Subcommand};
+use libra_proto::admin::{
+    AddServerRequest, ChangeServerRequest, ChangeServerResponse, ListPromisesRequest,
+    ListServersRequest, ListServersResponse, Promise, RemoveServerRequest, ServerState,
+};
+use serde::Serialize;
+
+use super::arguments::{SureArguments, WatchArguments};
+use super::client::{Client, call};
+use super::confirm::confirm;
+use super::error::AdminError;
+use super::server_groups::{notes, server_row};
+use super::warned::Warned;
+use crate::output::{Cell, Change, Fields, Page, Printable, Sink, state, watch};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum ServersCommand {
+    /// Lists the servers of all groups.
+    List(WatchArguments),
+    /// Shows which promises hold on each Spark server. `libra admin doctor` says what to do about the others.
+    Promises,
+    /// Adds a server: new sessions can be placed there at once.
+    ///
+    /// The cluster stores no secrets. If the server needs a token or headers, first add it to
+    /// the file of every node, and restart the nodes one after the other.
+    Add {
+        /// The connection string, such as `sc://spark:15002` or `sc://spark:443/;use_ssl=true`.
+        #[arg(value_name = "CONNECTION")]
+        connection: String,
+        /// A server group whose source is `addresses`.
+        #[arg(long, default_value = "default")]
+        server_group: String,
+        /// The most statements that run at once on this server [default: as its group says].
+        #[arg(
+            long,
+            value_name = "NUMBER",
+            default_value = "0",
+            hide_default_value = true
+        )]
+        slots: u32,
+    },
+    /// Changes how many statements run at once on a server.
+    Set {
+        #[command(flatten)]
+        server: ServerArguments,
+        /// The most statements that run at once on this server; 0 = as its group says.
+        #[arg(long, value_name = "NUMBER")]
+        slots: u32,
+    },
+    /// Places no new sessions on a server, and moves those that are there to other servers.
+    ///
+    /// Queries and writes that run end on this server. Sessions that would lose something stay, such as those
+    /// with checkpoints.
+    Drain(ServerArguments),
+    /// Places new sessions on a server again.
+    Undrain(ServerArguments),
+    /// Removes a server that has no live sessions.
+    Remove {
+        #[command(flatten)]
+        server: ServerArguments,
+        /// Also removes a server with live sessions. These sessions fail.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        sure: SureArguments,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ServerArguments {
+    /// The server's id, such as sc://spark:15002.
+    #[arg(value_name = "SERVER")]
+    id: String,
+}
+
+/// Runs a command for servers.
+pub(super) async fn servers(
+    client: &mut Client,
+    sink: &Sink,
+    command: ServersCommand,
+) -> Result<(), AdminError> {
+    let (id, slots, draining, done) = match command {
+        ServersCommand::List(every) => {
+            let request = ListServersRequest {};
+            let read = async || call!(client, "list servers", list_servers(request));
+            return watch(sink, every.every, "libra admin servers list", read).await;
+        }
+        ServersCommand::Promises => {
+            let request = ListPromisesRequest::default();
+            let promises = call!(client, "list promises", list_promises(request))?.promises;
+            return sink.show(&Promises { promises });
+        }
+        ServersCommand::Add {
+            connection,
+            slots,
+            server_group,
+        } => {
+            let request = AddServerRequest {
+                connection,
+                slots,
+                server_group,
+            };
+            let response = call!(client, "add a server", add_server(request))?;
+            let done = if response.changed {
+                "was added"
+            } else {
+                "was already there"
+            };
+            return show(sink, response, done);
+        }
+        ServersCommand::Remove {
+            server: ServerArguments { id },
+            force,
+            sure,
+        } => {
+            let action = format!("remove server {id}");
+            let consequence = if force {
+                "Its live sessions will fail, and their running statements end with an unknown \
+                 outcome."
+            } else {
+                "No new sessions will be placed there."
+            };
+            confirm(sure.yes, &action, consequence)?;
+            let done = format!("server {id} was removed");
+            let request = RemoveServerRequest { id, force };
+            let warnings = call!(client, &action, remove_server(request))?.warnings;
+            return sink.show(&Change::new(
+                done,
+                true,
+                Warned {
+                    subject: (),
+                    warnings,
+                },
+            ));
+        }
+        ServersCommand::Set { server, slots } => {
+            let done = match slots {
+                0 => "has the slots of its group".to_owned(),
+                slots => format!("runs up to {slots} statements at once"),
+            };
+            (server.id, Some(slots), None, done)
+        }
+        ServersCommand::Drain(ServerArguments { id }) => {
+            (id, None, Some(true), "takes no new sessions".to_owned())
+        }
+        ServersCommand::Undrain(ServerArguments { id }) => {
+            (id, None, Some(false), "takes new sessions".to_owned())
+        }
+    };
+    let action = format!("change server {id}");
+    let request = ChangeServerRequest {
+        id,
+        slots,
+        draining,
+    };
+    let response = call!(client, &action, change_server(request))?;
+    show(sink, response, &done)
+}
+
+fn show(sink: &Sink, response: ChangeServerResponse, done: &str) -> Result<(), AdminError> {
+    let server = response.server.unwrap_or_default();
+    let done = format!("server {} {done}", server.id);
+    let servers = vec![server];
+    sink.show(&Change::new(
+        done,
+        response.changed,
+        ListServersResponse { servers },
+    ))
+}
+
+#[derive(Debug, Clone, Serialize)]
+struct Promises {
+    promises: Vec<Promise>,
+}
+
+impl Printable for Promises {
+    fn page(&self, _now: DateTime<Utc>) -> Page {
+        Page::default().grid("no servers", self.promises.iter().map(promise_row))
+    }
+}
+
+pub(super) fn promise_row(promise: &Promise) -> Fields {
+    vec![
+        ("SERVER", Cell::key(&promise.server)),
+        ("PROMISE", Cell::text(&promise.promise)),
+        ("STATE", state(promise.state())),
+    ]
+}
+
+impl Printable for ListServersResponse {
+    fn page(&self, now: DateTime<Utc>) -> Page {
+        let rows = self.servers.iter().map(|it| {
+            let mut row = server_row(it, now);
+            row.insert(1, ("SERVERGROUP", Cell::key(&it.server_group)));
+            row
+        });
+        let page = Page::default().grid("no servers", rows);
+        let draining = self
+            .servers
+            .iter()
+            .filter(|it| it.state() == ServerState::Draining);
+        let notes: Vec<_> = draining.flat_map(notes).collect();
+        if notes.is_empty() {
+            page
+        } else {
+            page.facts(notes)
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Source and sharing level of server groups, and their short forms.
+
+use libra_proto::registry::Sharing;
+
+use super::load;
+use crate::server_groups::{default_group, of_file};
+
+const LAUNCHER: &str = "spark.launch.master=local[1]";
+const ISOLATED: &str = "libra.session.mode=ISOLATED";
+const LOGIN: &str = "libra.security.authentication=[token]";
+
+/// The session mode, and source and level of each group.
+fn summary(yaml: &str, set: &[&str]) -> String {
+    let config = load(yaml, &[], set).unwrap().config;
+    let groups = of_file(&config, Sharing::Auto).into_values();
+    let groups: Vec<_> = groups
+        .map(|it| format!("{} {}", it.source(), it.sharing().label()))
+        .collect();
+    format!("{}: {}", config.session.mode.label(), groups.join(", "))
+}
+
+#[test]
+fn the_examples_of_the_page_mean_what_it_says() {
+    let page = include_str!("../../../../deploy/docs/server-groups.md");
+    let examples = page.split("```yaml\n").skip(1);
+    let loaded: Vec<_> = examples
+        .map(|it| summary(it.split("```").next().unwrap(), &[]))
+        .collect();
+    assert_eq!(
+        loaded,
+        [
+            "SHARED: addresses per-user",
+            "SHARED: launcher server-per-user",
+            "SHARED: launcher auto, addresses per-user"
+        ]
+    );
+}
+
+#[test]
+fn short_forms_become_the_group_default() {
+    let cases: [(&str, &[&str], &str); 8] = [
+        ("slots: 2", &[LAUNCHER], "SHARED: addresses shared"),
+        ("slots: 2", &[LOGIN], "SHARED: addresses per-user"),
+        ("sharing: shared", &[LOGIN], "SHARED: addresses shared"),
+        ("slots: 2", &[ISOLATED], "ISOLATED: addresses per-session"),
+        (
+            "sharing: per-session",
+            &[],
+            "ISOLATED: addresses per-session",
+        ),
+        (
+            "spare: 5",
+            &[ISOLATED, LAUNCHER],
+            "ISOLATED: launcher server-per-session",
+        ),
+        (
+            "source: addresses",
+            &[ISOLATED, LAUNCHER],
+            "ISOLATED: addresses per-session",
+        ),
+        (
+            "config: {spark.sql.catalog.lake: x}",
+            &[LAUNCHER],
+            "SHARED: launcher shared",
+        ),
+    ];
+    for (group, set, expected) in cases {
+        let yaml = format!("spark.server-groups.default: {{{group}}}");
+        assert_eq!(summary(&yaml, set), expected, "{group} {set:?}");
+    }
+}
+
+#[test]
+fn a_login_that_is_added_later_does_not_change_the_level() {
+    let config = load("", &[], &[LOGIN]).unwrap().config;
+    assert_eq!(
+        default_group(&config, Sharing::Shared).sharing(),
+        Sharing::Shared
+    );
+}
+
+#[test]
+fn each_group_can_have_addresses() {
+    let yaml = "spark.server-groups.default.addresses: [sc://a:1]";
+    let config = load(
+        yaml,
+        &[],
+        &["spark.server-groups.etl.addresses=sc://b:1,sc://c:1"],
+    )
+    .unwrap()
+    .config;
+    let servers: Vec<_> = config
+        .spark
+        .fixed_servers()
+        .map(|(group, it)| format!("{group} {it}"))
+        .collect();
+    assert_eq!(
+        servers,
+        ["default sc://a:1", "etl sc://b:1", "etl sc://c:1"]
+    );
+}
+
+#[test]
+fn invalid_combinations_are_refused_with_field_and_value() {
+    for (group, expected) in [
+        (
+            "sharing: per-session",
+            "sharing `per-session` is not allowed",
+        ),
+        ("sharing: server-per-user", "spark.launch.master"),
+        (
+            "source: addresses, sharing: server-per-user",
+            "launcher, because sharing is",
+        ),
+        (
+            "source: addresses, min: 1",
+            "source `addresses` is not allowed",
+        ),
+        ("addresses: [sc://127.0.0.1:15002]", "twice"),
+        ("addresses: []", "sc://host:port"),
+        ("exclusive: true", "source, sharing"),
+    ] {
+        let error = load(&format!("spark.server-groups.bi: {{{group}}}"), &[], &[])
+            .err()
+            .unwrap();
+        assert!(error.contains(expected), "{group}: {error}");
+    }
+}

@@ -1,0 +1,168 @@
+//! Use cases: list, add, change and remove Spark servers.
+
+use libra_config::shorten;
+use libra_proto::admin::{
+    AddServerRequest, ChangeServerRequest, ChangeServerResponse, RemoveServerRequest,
+    RemoveServerResponse, Server,
+};
+use libra_proto::registry::{AddServers, ChangeServer, RemoveServer, ServerRecord, command};
+use libra_proto::types::{group_name, stored_group};
+
+use crate::spark::endpoints::{fixed_server, servers_of_file};
+use crate::{Caller, ErrorCode, ServerService, ServiceError};
+
+/// Maximum length of an endpoint's connection string.
+const MAX_CONNECTION_BYTES: usize = 4 << 10;
+
+impl ServerService {
+    /// Returns an error if the endpoint accepts connections but runs nothing. Callers then send no work to the
+    /// endpoint.
+    ///
+    /// # Errors
+    /// When the endpoint runs nothing.
+    pub fn refuse_if_dead(&self, endpoint: &str) -> Result<(), ServiceError> {
+        let Some(defect) = self.core.options.endpoints.defect(endpoint) else {
+            return Ok(());
+        };
+        let message = format!("nothing was run. {}", defect.describe(endpoint));
+        Err(ServiceError::new(defect.code, message).with("endpoint", endpoint))
+    }
+
+    /// Says why the endpoint runs nothing although it accepts connections, and what helps. `None` if it has no such
+    /// defect.
+    pub(crate) fn describe_defect(&self, endpoint: &str) -> Option<String> {
+        let defect = self.core.options.endpoints.defect(endpoint)?;
+        Some(defect.describe(endpoint))
+    }
+
+    /// Returns the servers of all groups.
+    ///
+    /// # Errors
+    /// As [`Self::server_groups`].
+    pub async fn servers(&self, caller: &Caller) -> Result<Vec<Server>, ServiceError> {
+        let groups = self.server_groups(caller).await?;
+        Ok(groups.into_iter().flat_map(|it| it.servers).collect())
+    }
+
+    /// Adds a fixed server. One that exists in the group stays as it is.
+    ///
+    /// # Errors
+    /// When the connection string is not valid, the group has no addresses, or there is no leader.
+    pub async fn add_server(
+        &self,
+        caller: &Caller,
+        request: AddServerRequest,
+    ) -> Result<ChangeServerResponse, ServiceError> {
+        self.prepare_server_change(caller).await?;
+        let (connection, group) = (
+            request.connection.as_str(),
+            group_name(&request.server_group),
+        );
+        if connection.len() > MAX_CONNECTION_BYTES {
+            let allowed = format!("up to {MAX_CONNECTION_BYTES} bytes");
+            return Err(ServiceError::invalid("connection", connection, allowed));
+        }
+        let record = fixed_server(connection)
+            .map_err(|error| ServiceError::invalid("connection", error.value, error.allowed))?;
+        let id = record.id.clone();
+        if !self.core.view(|registry| registry.has_addresses(group)) {
+            let allowed = "a server group whose source is `addresses`";
+            return Err(ServiceError::invalid("server_group", group, allowed));
+        }
+        if let Ok(known) = self.shared_server(&id)
+            && known.group() != group
+        {
+            let allowed = format!("{}, which has this server", known.group());
+            return Err(ServiceError::invalid("server_group", group, allowed));
+        }
+        let servers = vec![ServerRecord {
+            slots: request.slots,
+            server_group: stored_group(group),
+            ..record
+        }];
+        let add = command::Kind::AddServers(AddServers {
+            servers,
+            is_seed: false,
+        });
+        self.propose_for_server(caller, &id, add).await
+    }
+
+    /// Changes the slots of a shared server, and whether it is drained.
+    ///
+    /// # Errors
+    /// When there is no such server, or no leader.
+    pub async fn change_server(
+        &self,
+        caller: &Caller,
+        request: ChangeServerRequest,
+    ) -> Result<ChangeServerResponse, ServiceError> {
+        self.prepare_server_change(caller).await?;
+        let change = command::Kind::ChangeServer(ChangeServer {
+            id: self.shared_server(&request.id)?.id,
+            slots: request.slots,
+            draining: request.draining,
+        });
+        self.propose_for_server(caller, &request.id, change).await
+    }
+
+    /// Removes a fixed server.
+    ///
+    /// # Errors
+    /// When there is no such server, it is the last one of its group, it has live sessions and `force` is false, or there
+    /// is no leader.
+    pub async fn remove_server(
+        &self,
+        caller: &Caller,
+        request: RemoveServerRequest,
+    ) -> Result<RemoveServerResponse, ServiceError> {
+        self.prepare_server_change(caller).await?;
+        let RemoveServerRequest { id, force } = request;
+        if !self.shared_server(&id)?.is_fixed() {
+            let allowed = "a fixed server; a launched one ends when you drain it";
+            return Err(ServiceError::invalid("id", id, allowed));
+        }
+        let remove = command::Kind::RemoveServer(RemoveServer {
+            id: id.clone(),
+            force,
+        });
+        self.core.propose(caller, remove).await?;
+        let warnings = Vec::from_iter(self.warning_about_locks(&id));
+        Ok(RemoveServerResponse { warnings })
+    }
+
+    /// Checks the caller. Adds the servers of this node's file if the registry has none, because an added server would
+    /// prevent that later.
+    async fn prepare_server_change(&self, caller: &Caller) -> Result<(), ServiceError> {
+        caller.may_administer()?;
+        self.core.catch_up(caller).await?;
+        if self.core.view(|it| it.servers().next().is_none()) {
+            let servers = servers_of_file(&self.core.options.config);
+            let seed = command::Kind::AddServers(AddServers {
+                servers,
+                is_seed: true,
+            });
+            self.core.propose(caller, seed).await?;
+        }
+        Ok(())
+    }
+
+    async fn propose_for_server(
+        &self,
+        caller: &Caller,
+        id: &str,
+        change: command::Kind,
+    ) -> Result<ChangeServerResponse, ServiceError> {
+        let changed = self.core.change(caller, change).await?;
+        let server = Some(self.shown_server(&self.shared_server(id)?));
+        Ok(ChangeServerResponse { server, changed })
+    }
+
+    fn shared_server(&self, id: &str) -> Result<ServerRecord, ServiceError> {
+        let record = self.core.view(|it| it.shared_server(id).cloned());
+        record.ok_or_else(|| {
+            let id = shorten(id);
+            let message = format!("there is no shared server `{id}`");
+            ServiceError::new(ErrorCode::EndpointNotFound, message).with("endpoint", id)
+        })
+    }
+}
