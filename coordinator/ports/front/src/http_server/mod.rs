@@ -1,7 +1,6 @@
 //! An HTTP server on the connections of a port. REST and Livy's API use it.
 
-mod reads;
-mod stall;
+mod timeouts;
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -10,20 +9,20 @@ use axum::Router;
 use axum::body::Body;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
-use hyper_util::service::TowerToHyperService;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected as _;
-use tower::{Service, service_fn};
+use tower::ServiceExt as _;
 
 use super::tls::{Connections, Peer};
-use reads::{ExchangeBody, Exchanges, TimedReads};
-use stall::TimedWrites;
+use timeouts::{Exchange, Exchanges, TimedStream};
 
 // Beyond this limit, hyper closes the connection without an explanation. The ports have a lower limit (`header_bytes`),
 // and return an error message when a request exceeds that lower limit.
@@ -70,12 +69,10 @@ async fn serve(
             Some(_) = tasks.join_next() => {}
             Some(Ok(connection)) = connections.next() => {
                 let exchanges = Exchanges::default();
-                let service = with_peer(router.clone(), connection.connect_info(), exchanges.clone());
-                let stream = TimedWrites::new(connection, options.stalled_reader);
-                let stream = TimedReads::new(stream, exchanges);
-                let connection = builder
-                    .serve_connection(TokioIo::new(stream), TowerToHyperService::new(service))
-                    .into_owned();
+                let (router, peer) = (router.clone(), connection.connect_info());
+                let stream = TimedStream::new(connection, exchanges.clone(), options.stalled_reader);
+                let service = service_fn(move |request| respond(router.clone(), peer.clone(), exchanges.begin(), request));
+                let connection = builder.serve_connection(TokioIo::new(stream), service).into_owned();
                 let connection = graceful.watch(connection);
                 tasks.spawn(async move {
                     if let Err(error) = connection.await {
@@ -95,29 +92,22 @@ async fn serve(
     tasks.shutdown().await;
 }
 
-/// Adds the client of the connection to each request, and notes when a request begins and ends.
-fn with_peer(
-    mut router: Router,
+/// Answers a request of `peer`. The exchange ends when the response has been sent.
+async fn respond(
+    router: Router,
     peer: Peer,
-    exchanges: Exchanges,
-) -> impl Service<
-    Request<Incoming>,
-    Response = Response<ExchangeBody<Body>>,
-    Error = Infallible,
-    Future: Send + 'static,
-> + Clone
-+ Send
-+ 'static {
-    service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(peer.clone());
-        peer.note_request();
-        let exchange = exchanges.begin();
-        let response = router.call(request);
-        async move {
-            let response = response.await?;
-            Ok(response.map(|body| ExchangeBody { body, exchange }))
-        }
-    })
+    exchange: Exchange,
+    mut request: Request<Incoming>,
+) -> Result<Response<Body>, Infallible> {
+    peer.note_request();
+    request.extensions_mut().insert(peer);
+    let response = router.oneshot(request).await?;
+    // The body owns the exchange through this closure. `map_frame` would hide the body's length.
+    let keep_open = move |error: axum::Error| {
+        let _open = &exchange;
+        error
+    };
+    Ok(response.map(|body| Body::new(body.map_err(keep_open))))
 }
 
 fn builder(header_bytes: usize) -> Builder<TokioExecutor> {
@@ -125,7 +115,7 @@ fn builder(header_bytes: usize) -> Builder<TokioExecutor> {
     builder
         .http1()
         .timer(TokioTimer::new())
-        // hyper's timeout also runs between requests. `TimedReads` replaces it.
+        // hyper's timeout also runs between requests. `TimedStream` replaces it.
         .header_read_timeout(None)
         .max_headers(MAX_HEADERS)
         .max_buf_size(HYPER_MAX_HEADER_BYTES.max(header_bytes * 2));

@@ -1,20 +1,19 @@
-//! Read timeouts: a short one for the head of a request, and a long one for idle connections.
+//! The timeouts of a connection: for the head of a request, for idle time, and for a client that does not read its response.
 //!
 //! Load balancers and connection pools keep idle connections for a minute or more, and expect the server to keep them
 //! longer. But the head of a request must arrive soon, so that slow clients cannot use up all connections. hyper has
 //! only one timeout for both cases.
 //!
-//! **Invariant:** no timeout runs here while a request is handled. Its body is covered by the request's deadline.
+//! **Invariant:** no read timeout runs while a request is handled. Its body is covered by the request's deadline. Each write
+//! that waits has a timeout. It ends the connection, which frees all that the response holds, such as its permit and open file.
 
-use std::future::Future;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use hyper::body::{Body, Frame, SizeHint};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
@@ -50,33 +49,6 @@ impl Drop for Exchange {
     }
 }
 
-/// A response body that ends the exchange when it has been sent.
-pub(super) struct ExchangeBody<B> {
-    pub(super) body: B,
-    pub(super) exchange: Exchange,
-}
-
-impl<B: Body + Unpin> Body for ExchangeBody<B> {
-    type Data = B::Data;
-    type Error = B::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        let _open = &self.exchange;
-        Pin::new(&mut self.body).poll_frame(context)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
-}
-
 /// What the server waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Awaited {
@@ -92,24 +64,28 @@ struct Clock {
     sleep: Pin<Box<Sleep>>,
 }
 
-/// A connection with the two read timeouts.
+/// A connection with these timeouts.
 #[derive(Debug)]
-pub(super) struct TimedReads<S> {
+pub(super) struct TimedStream<S> {
     inner: S,
     exchanges: Exchanges,
     is_new: bool,
     is_http2: bool,
     clock: Option<Clock>,
+    write_timeout: Duration,
+    waiting_write: Option<Pin<Box<Sleep>>>,
 }
 
-impl<S> TimedReads<S> {
-    pub(super) fn new(inner: S, exchanges: Exchanges) -> Self {
+impl<S> TimedStream<S> {
+    pub(super) fn new(inner: S, exchanges: Exchanges, write_timeout: Duration) -> Self {
         Self {
             inner,
             exchanges,
             is_new: true,
             is_http2: false,
             clock: None,
+            write_timeout,
+            waiting_write: None,
         }
     }
 
@@ -132,9 +108,28 @@ impl<S> TimedReads<S> {
         let running = self.clock.take().filter(runs);
         self.clock.insert(running.unwrap_or_else(new))
     }
+
+    fn with_write_timeout<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        polled: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if polled.is_ready() {
+            self.waiting_write = None;
+            return polled;
+        }
+        let limit = self.write_timeout;
+        let waiting = self
+            .waiting_write
+            .get_or_insert_with(|| Box::pin(sleep(limit)));
+        waiting.as_mut().poll(context).map(|()| {
+            let what = format!("the client read nothing for {limit:?}");
+            Err(io::Error::new(io::ErrorKind::TimedOut, what))
+        })
+    }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for TimedReads<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TimedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -174,21 +169,23 @@ impl<S: AsyncRead + Unpin> AsyncRead for TimedReads<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for TimedReads<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for TimedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.inner).poll_write(context, bytes)
+        let polled = Pin::new(&mut self.inner).poll_write(context, bytes);
+        self.with_write_timeout(context, polled)
     }
 
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
+        slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.inner).poll_write_vectored(context, slices)
+        let polled = Pin::new(&mut self.inner).poll_write_vectored(context, slices);
+        self.with_write_timeout(context, polled)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -196,7 +193,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimedReads<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_flush(context)
+        let polled = Pin::new(&mut self.inner).poll_flush(context);
+        self.with_write_timeout(context, polled)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -211,14 +209,15 @@ mod tests {
 
     use super::*;
 
+    const LIMIT: Duration = Duration::from_secs(10);
     const SOON: Duration = Duration::from_millis(1);
 
-    fn connection() -> (DuplexStream, TimedReads<DuplexStream>, Exchanges) {
+    fn connection() -> (DuplexStream, TimedStream<DuplexStream>, Exchanges) {
         let (client, server) = duplex(64);
         let exchanges = Exchanges::default();
         (
             client,
-            TimedReads::new(server, exchanges.clone()),
+            TimedStream::new(server, exchanges.clone(), LIMIT),
             exchanges,
         )
     }
@@ -279,5 +278,23 @@ mod tests {
         client.write_all(b"PRI * HTTP/2.0\r\n").await.unwrap();
         assert_ne!(server.read(&mut bytes).await.unwrap(), 0);
         assert!(timeout(long, server.read(&mut bytes)).await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reader_that_takes_nothing_is_cut_off_and_a_slow_one_is_not() {
+        let (client, server) = duplex(8);
+        let mut server = TimedStream::new(server, Exchanges::default(), LIMIT);
+        let slow = tokio::spawn(async move {
+            let (mut client, mut byte) = (client, [0]);
+            for _ in 0..20 {
+                sleep(LIMIT * 9 / 10).await;
+                client.read_exact(&mut byte).await.unwrap();
+            }
+            client
+        });
+        server.write_all(&[7; 28]).await.unwrap();
+        let _stalled = slow.await.unwrap();
+        let error = server.write_all(&[7; 28]).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut, "{error}");
     }
 }
