@@ -93,7 +93,7 @@ impl Front {
         let sender = self.auth.identify(credentials, peer.address, purpose).await;
         let sender = sender.and_then(|identity| {
             let holder = || self.core.holder(identity.as_ref());
-            peer.count_connection(|| holder().hold(Limit::Connections, 1))?;
+            peer.count_connection(|| holder().hold(Limit::Connections, 1).map(Some))?;
             Ok(identity)
         });
         Access::new(self.clone(), operation.into(), peer.address, sender)

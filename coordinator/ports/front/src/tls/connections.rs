@@ -62,9 +62,7 @@ impl Connection {
             peer,
         }
     }
-}
 
-impl Connection {
     /// Waits for the client's first bytes. They are read again afterwards.
     ///
     /// # Errors
@@ -115,29 +113,18 @@ impl Connections {
             // Each handshake is a task of its own, because signatures need much CPU time.
             tokio::spawn(async move {
                 let mut until_closed = permit.until_closed();
-                tokio::select! {
-                    secured = secured => {
-                        let secured = secured?;
-                        let connect = |(stream, peer)| Connection::new(stream, peer, until_closed);
-                        Ok::<_, io::Error>(secured.map(connect))
-                    }
-                    () = &mut until_closed => Ok(None),
-                }
+                let secured = tokio::select! {
+                    secured = secured => secured,
+                    () = &mut until_closed => return None,
+                };
+                let secured = secured
+                    .inspect_err(|error| tracing::debug!(%error, "a client did not agree on TLS"));
+                let (stream, peer) = secured.ok()??;
+                Some(Connection::new(stream, peer, until_closed))
             })
         });
-        let ready = handshakes
-            .buffer_unordered(usize::MAX)
-            .filter_map(|handshake| {
-                ready(match handshake {
-                    Ok(Ok(connection)) => connection,
-                    Ok(Err(error)) => {
-                        tracing::debug!(%error, "a client did not agree on TLS");
-                        None
-                    }
-                    Err(_) => None,
-                })
-            });
-        Self(ready.boxed())
+        let ended = handshakes.buffer_unordered(usize::MAX);
+        Self(ended.filter_map(|it| ready(it.ok().flatten())).boxed())
     }
 
     /// Accepts connections from a simulated network, without TLS and without limits.

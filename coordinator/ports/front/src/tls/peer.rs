@@ -1,8 +1,8 @@
 //! The client at the other end of a connection.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use libra_proto::types::NodeId;
 use libra_service::{Claims, Held, ServiceError};
@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::Tls;
 use super::certificates::{Certificates, Holder};
-use super::unauthenticated::{ConnectionPermit, PermitRef};
+use super::unauthenticated::ConnectionPermit;
 
 /// The client of a connection: a user's program or another node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -28,7 +28,8 @@ pub struct Peer {
     has_greeted: Arc<AtomicBool>,
     /// `None` without TLS or without a client certificate.
     certificate: Option<Arc<PeerCertificate>>,
-    permit: PermitRef,
+    /// Weak, because a request can outlast its connection.
+    permit: Weak<ConnectionPermit>,
 }
 
 #[derive(Debug)]
@@ -61,30 +62,34 @@ impl Peer {
             address: Some(address),
             has_tls: tls.is_some(),
             connection: Uuid::new_v4(),
-            closed: CancellationToken::new(),
-            has_greeted: Arc::default(),
+
             certificate,
-            permit: PermitRef::new(permit),
+            permit: Arc::downgrade(permit),
+            ..Self::default()
         }
     }
 
     /// Must be called for each request, once its headers have arrived. A connection without a request is closed soon.
     pub fn note_request(&self) {
-        self.permit.note_request();
+        if let Some(permit) = self.permit.upgrade() {
+            permit.note_request();
+        }
     }
 
     /// Counts the connection for the sender of its first authenticated request. `hold` takes one connection from the
     /// sender's share of the connection limit.
     pub(crate) fn count_connection(
         &self,
-        hold: impl FnOnce() -> Result<Held, ServiceError>,
+        hold: impl FnOnce() -> Result<Option<Held>, ServiceError>,
     ) -> Result<(), ServiceError> {
-        self.permit.count(hold)
+        self.permit
+            .upgrade()
+            .map_or(Ok(()), |permit| permit.settle(hold))
     }
 
     /// Marks the connection as coming from another node. Such connections have no limit.
     pub fn note_node(&self) {
-        self.permit.count_as_node();
+        let _ = self.count_connection(|| Ok(None));
     }
 
     /// Notes that the client has sent its greeting. A greeting is a request that clients send only after their start,

@@ -7,8 +7,8 @@
 //! **Invariant:** no connection is refused because others are silent.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -52,10 +52,8 @@ pub(super) struct ConnectionPermit {
 enum State {
     /// Not authenticated, with its number in the queue.
     New(u64),
-    /// Counts for a user.
-    Counted { _held: Held },
-    /// A connection from another node. It counts against no user's share.
-    Node,
+    /// Counts against a user's share. `None` for a connection from another node.
+    Authenticated { _held: Option<Held> },
 }
 
 impl UnauthenticatedConnections {
@@ -126,7 +124,7 @@ impl ConnectionPermit {
         .boxed()
     }
 
-    fn note_request(&self) {
+    pub(super) fn note_request(&self) {
         self.has_sent_request.store(true, Ordering::Relaxed);
         let mut state = self.state.lock();
         if let State::New(number) = &mut *state {
@@ -135,13 +133,14 @@ impl ConnectionPermit {
         }
     }
 
-    fn settle(
+    /// Marks the connection as authenticated, unless it already is. `hold` takes one connection from its user's share.
+    pub(super) fn settle(
         &self,
-        wanted: impl FnOnce() -> Result<State, ServiceError>,
+        hold: impl FnOnce() -> Result<Option<Held>, ServiceError>,
     ) -> Result<(), ServiceError> {
         let mut state = self.state.lock();
         if let State::New(number) = *state {
-            *state = wanted()?;
+            *state = State::Authenticated { _held: hold()? };
             self.unauthenticated.remove(number);
         }
         Ok(())
@@ -152,41 +151,6 @@ impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         if let State::New(number) = *self.state.get_mut() {
             self.unauthenticated.remove(number);
-        }
-    }
-}
-
-/// The permit of a request's connection. Does not keep the permit after the connection has closed.
-#[derive(Debug, Clone, Default)]
-pub(super) struct PermitRef(Weak<ConnectionPermit>);
-
-impl PermitRef {
-    pub(super) fn new(permit: &Arc<ConnectionPermit>) -> Self {
-        Self(Arc::downgrade(permit))
-    }
-
-    pub(super) fn note_request(&self) {
-        if let Some(permit) = self.0.upgrade() {
-            permit.note_request();
-        }
-    }
-
-    /// Counts the connection against a user's share, unless the connection is already counted. `hold` takes one
-    /// connection from that user's share.
-    pub(super) fn count(
-        &self,
-        hold: impl FnOnce() -> Result<Held, ServiceError>,
-    ) -> Result<(), ServiceError> {
-        match self.0.upgrade() {
-            Some(permit) => permit.settle(|| hold().map(|held| State::Counted { _held: held })),
-            None => Ok(()),
-        }
-    }
-
-    pub(super) fn count_as_node(&self) {
-        if let Some(permit) = self.0.upgrade() {
-            // This call cannot fail, because a node's connection counts against no limit.
-            let _ = permit.settle(|| Ok(State::Node));
         }
     }
 }
@@ -215,7 +179,7 @@ mod tests {
         let unauthenticated = UnauthenticatedConnections::at_most(2);
         let of_user = unauthenticated.add();
         let hold = || Holder::default().hold(Limit::Connections, 1);
-        PermitRef::new(&of_user).count(hold).unwrap();
+        of_user.settle(|| hold().map(Some)).unwrap();
         let (first, second) = (unauthenticated.add(), unauthenticated.add());
         first.note_request();
         let _third = unauthenticated.add();
