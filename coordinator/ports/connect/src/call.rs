@@ -11,10 +11,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use libra_actors::spark::{ClientOptions, POOL_HEADER, SparkErrorKind, USER_HEADER, classify};
-use libra_front::tls::Peer;
 use libra_front::{
-    Access, Failure, ForeignUsers, Front, POOL, SESSION, claimed_user, named_user, parse_header,
-    until_sent,
+    Access, Failure, Front, SESSION, claimed_user, named_pool, parse_header, until_sent,
 };
 use libra_proto::registry::StatementAccess;
 
@@ -23,10 +21,7 @@ use libra_proto::spark::{
     ReattachExecuteRequest,
 };
 use libra_proto::types::JobId;
-use libra_service::{
-    Caller, Credentials, ErrorCode, Limit, NewClientSession, PoolName, ServiceError,
-    client_session_id,
-};
+use libra_service::{Caller, ErrorCode, Limit, NewClientSession, client_session_id};
 use libra_storage::live::LiveStatuses;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
@@ -119,21 +114,9 @@ impl Connect {
     }
 
     /// Handles one call, which is aborted when the caller's credential becomes invalid.
-    pub(super) async fn handle(&self, request: http::Request<Body>) -> http::Response<Body> {
+    pub(super) async fn handle(self, request: http::Request<Body>) -> http::Response<Body> {
         let (parts, body) = request.into_parts();
-        let peer = parts.extensions.get::<Peer>().cloned().unwrap_or_default();
-        let authorization = parts.headers.get(header::AUTHORIZATION);
-        let credentials = Credentials {
-            authorization: authorization.map(HeaderValue::as_bytes),
-            certificate: peer.user(),
-            resource: None,
-        };
-        let path = parts.uri.path();
-        let access = self.front.access(path, &peer, credentials).await;
-        let access = access
-            .acting_for(named_user(&parts.headers, &parts.uri))
-            .await
-            .refusing(&ForeignUsers::of(&parts.headers, &parts.uri));
+        let access = self.front.driver_access(&parts).await;
         let response = Box::pin(self.try_handle(parts, body, &access));
         let response = access.run_while_valid(true, response).await;
         match response.unwrap_or_else(|error| Err(error.into())) {
@@ -180,7 +163,7 @@ impl Connect {
         let new = NewClientSession {
             spark_session_id: ids.session_id.clone(),
             host: parse_header(&parts.headers, SESSION)?,
-            pool: named_pool(&parts.headers)?,
+            pool: named_pool(&parts.headers)?.unwrap_or_default(),
             ..NewClientSession::default()
         };
         // With this stream the client counts as connected, also while its session has no server.
@@ -556,7 +539,7 @@ impl Connect {
         let new = NewClientSession {
             spark_session_id: ids.session_id.clone(),
             clone_of: Some(call.upstream.id.clone()),
-            pool: named_pool(&call.headers)?,
+            pool: named_pool(&call.headers)?.unwrap_or_default(),
             ..NewClientSession::default()
         };
         let copy = self
@@ -641,12 +624,6 @@ impl Call {
         }
         request
     }
-}
-
-/// Returns the pool that the client selects with a header; empty if the client selects none.
-fn named_pool(headers: &HeaderMap) -> Result<String, ServiceError> {
-    let pool = parse_header::<PoolName>(headers, POOL)?;
-    Ok(pool.map(|pool| pool.to_string()).unwrap_or_default())
 }
 
 /// Whether a client's header is forwarded to Spark. Users can set headers of their own as URL parameters, for gRPC

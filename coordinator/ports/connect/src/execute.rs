@@ -9,11 +9,11 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use http_body_util::BodyExt as _;
 use libra_actors::spark::{MAX_OPERATION_START_TIME, SparkError, SparkErrorKind, classify};
-use libra_front::{Failure, POOL, parse_header, statement_tags};
+use libra_front::{Failure, named_pool, statement_tags};
 use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};
-use libra_proto::types::{ErrorClass, JobId, PoolName, cannot_set, job_property_set_by};
+use libra_proto::types::{ErrorClass, JobId, cannot_set, job_property_set_by};
 use libra_service::{Caller, ClientOperation, ErrorCode, InterruptTarget, ServiceError};
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
@@ -204,14 +204,11 @@ impl Connect {
         execution: Execution,
         operation_id: String,
     ) -> Result<ClientOperation, Failure> {
-        let pool = parse_header::<PoolName>(&call.headers, POOL)?;
+        let pool = named_pool(&call.headers)?;
         Ok(ClientOperation {
             session: call.upstream.id.clone(),
             operation_id,
-            pool: pool.map_or_else(
-                || self.services.pools.default_pool(&call.caller),
-                |pool| pool.to_string(),
-            ),
+            pool: pool.unwrap_or_else(|| self.services.pools.default_pool(&call.caller)),
             code: execution.code,
             description: execution.description,
             reattachable: execution.reattachable,

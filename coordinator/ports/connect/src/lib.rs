@@ -31,11 +31,7 @@ mod upstreams;
 mod watched;
 mod wire;
 
-use std::convert::Infallible;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use call::Connect;
@@ -43,17 +39,13 @@ use libra_actors::Dial;
 use libra_actors::spark::ClientOptions;
 use libra_config::Port;
 use libra_front::tls::Connections;
-use libra_front::{Front, PortServer, serve_grpc};
+use libra_front::{Front, PortServer, grpc_routes, serve_grpc};
 use libra_service::{
     AuthService, Core, OperationService, PoolService, RightsService, ServerService, SessionService,
 };
 use libra_storage::live::LiveStatuses;
 use tokio_util::sync::CancellationToken;
-use tonic::body::Body;
-use tonic::server::NamedService;
-use tonic::service::Routes;
 use tonic::transport::Server;
-use tower::Service as HttpService;
 
 /// Time for open calls to finish when the node stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -97,7 +89,9 @@ pub fn start(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(STREAM_WINDOW_BYTES * 4)
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS);
-    let routes = Routes::new(ConnectService(connect));
+    let routes = grpc_routes("spark.connect.SparkConnectService", move |request| {
+        connect.clone().handle(request)
+    });
     let served = serve_grpc(
         Port::Connect,
         connections,
@@ -113,27 +107,4 @@ pub fn start(
             () = sync => {}
         }
     })
-}
-
-/// The service in the form that tonic's router needs.
-#[derive(Clone)]
-struct ConnectService(Connect);
-
-impl NamedService for ConnectService {
-    const NAME: &'static str = "spark.connect.SparkConnectService";
-}
-
-impl HttpService<http::Request<Body>> for ConnectService {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<http::Response<Body>, Infallible>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let connect = self.0.clone();
-        Box::pin(async move { Ok(connect.handle(request).await) })
-    }
 }

@@ -4,18 +4,15 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, ForeignUsers, Front, POOL, SESSION, claimed_user, name_and_password, named_user,
-    parse_header, statement_tags, wants_reuse,
+    Access, SESSION, authorization, login_name, named_pool, parse_header, statement_tags,
+    wants_reuse,
 };
 use libra_proto::registry::{SessionRecord, SessionState};
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::SessionId;
 use libra_service::{
-    Caller, Credentials, NewClientSession, PoolName, ServiceError, client_session_id,
-    password_as_token,
+    Caller, NewClientSession, ServiceError, client_session_id, name_and_password, password_as_token,
 };
-use tokio::time::Instant;
-use tonic::{Request, Status};
 use uuid::Uuid;
 
 use crate::Services;
@@ -27,16 +24,10 @@ const COOKIE: &str = "libra-connection";
 /// call's message shows the statement, so the expiry is checked after the message was read.
 const METHODS_FOR_STATEMENTS: [&str; 3] = ["/DoGet", "/PollFlightInfo", "/DoAction"];
 
-/// The Flight SQL service of this node. A handle, cheap to clone.
-#[derive(Clone)]
-pub(super) struct Flight {
-    pub(super) front: Front,
-    pub(super) services: Services,
-}
-
 /// A call with an authenticated caller.
 #[derive(Clone)]
 pub(super) struct Call {
+    pub(super) services: Services,
     pub(super) access: Access,
     /// The caller. If the call can be about an existing statement, the caller's credential may have expired. An expired
     /// credential is valid only for statements that were submitted with it.
@@ -65,10 +56,40 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// The call that [`Flight::identify`] has stored in the request.
-    pub(super) fn of<T>(request: &Request<T>) -> Result<Self, Status> {
-        let call = request.extensions().get::<Self>().cloned();
-        call.ok_or_else(|| Status::internal("internal error"))
+    pub(super) fn new(
+        services: Services,
+        access: &Access,
+        request: &Parts,
+    ) -> Result<Self, ServiceError> {
+        let (peer, headers, path) = (Peer::of(request), &request.headers, request.uri.path());
+        let caller = if METHODS_FOR_STATEMENTS.iter().any(|it| path.ends_with(it)) {
+            access.caller_for_statement()?
+        } else {
+            access.caller()?
+        };
+        let login = authorization(headers).filter(|_| !access.has_named_user());
+        let caller = caller.with_unchecked_name(login.and_then(login_name));
+        let agent = headers.get(header::USER_AGENT);
+        let starts_with = |name: &[u8]| agent.is_some_and(|it| it.as_bytes().starts_with(name));
+        let is_adbc = starts_with(b"ADBC");
+        let cookie = cookie(headers);
+        Ok(Self {
+            access: access.clone(),
+            pool: named_pool(headers)?.unwrap_or_else(|| services.pools.default_pool(&caller)),
+            services,
+            caller,
+            tags: statement_tags(headers),
+            reuse: wants_reuse(headers)?,
+            trace: trace::extract(headers),
+            reads_prepared_schema: !is_adbc,
+            reads_all_endpoints: is_adbc,
+            cancels_only_reads: starts_with(b"grpc-java"),
+            authority: request.uri.authority().map(ToString::to_string),
+            connection: cookie.unwrap_or(peer.connection),
+            has_cookie: cookie.is_some(),
+            peer,
+            host: parse_header(headers, SESSION)?,
+        })
     }
 
     /// The cookie to set in the response. `None` if the client has already sent this cookie.
@@ -95,83 +116,13 @@ impl Call {
     }
 
     /// The caller, with a new deadline for waiting for the registry's leader.
-    pub(super) fn caller_now(&self, flight: &Flight) -> Caller {
-        let wait = flight.services.core.options().leader_wait;
-        self.caller
-            .clone()
-            .with_leader_deadline(Instant::now() + wait)
-    }
-}
-
-impl Flight {
-    /// Authenticates a request.
-    pub(super) async fn identify(&self, request: &Parts) -> Result<Call, Status> {
-        let peer = request.extensions.get::<Peer>();
-        let peer = peer.cloned().unwrap_or_default();
-        let authorization = request.headers.get(header::AUTHORIZATION);
-        let authorization = authorization.map(HeaderValue::as_bytes);
-        let credentials = Credentials {
-            authorization,
-            certificate: peer.user(),
-            resource: None,
-        };
-        let path = request.uri.path();
-        let access = self.front.access(path, &peer, credentials).await;
-        let access = access
-            .acting_for(named_user(&request.headers, &request.uri))
-            .await
-            .refusing(&ForeignUsers::of(&request.headers, &request.uri));
-        let caller = if METHODS_FOR_STATEMENTS.iter().any(|it| path.ends_with(it)) {
-            access.caller_for_statement()
-        } else {
-            access.caller()
-        };
-        let call = caller.and_then(|caller| self.call(request, &peer, &access, caller));
-        call.map_err(|error| access.driver_status(error.into()))
-    }
-
-    fn call(
-        &self,
-        request: &Parts,
-        peer: &Peer,
-        access: &Access,
-        caller: Caller,
-    ) -> Result<Call, ServiceError> {
-        let headers = &request.headers;
-        let login = headers
-            .get(header::AUTHORIZATION)
-            .filter(|_| !access.has_named_user());
-        let claimed = login.and_then(|it| name_and_password(it.as_bytes()));
-        let caller = caller.with_unchecked_name(claimed.map(|(name, _)| claimed_user(&name)));
-        let pool = parse_header::<PoolName>(headers, POOL)?;
-        let agent = headers.get(header::USER_AGENT);
-        let starts_with = |name: &[u8]| agent.is_some_and(|it| it.as_bytes().starts_with(name));
-        let is_adbc = starts_with(b"ADBC");
-        let cookie = cookie(headers);
-        Ok(Call {
-            access: access.clone(),
-            pool: pool.map_or_else(
-                || self.services.pools.default_pool(&caller),
-                |it| it.to_string(),
-            ),
-            caller,
-            tags: statement_tags(headers),
-            reuse: wants_reuse(headers)?,
-            trace: trace::extract(headers),
-            reads_prepared_schema: !is_adbc,
-            reads_all_endpoints: is_adbc,
-            cancels_only_reads: starts_with(b"grpc-java"),
-            authority: request.uri.authority().map(ToString::to_string),
-            connection: cookie.unwrap_or(peer.connection),
-            has_cookie: cookie.is_some(),
-            peer: peer.clone(),
-            host: parse_header(headers, SESSION)?,
-        })
+    pub(super) fn caller_now(&self) -> Caller {
+        self.services.core.with_new_deadline(&self.caller)
     }
 
     /// Returns the session of the client's connection. The connection's first statement opens the session.
-    pub(super) async fn session(&self, call: &Call) -> Result<SessionId, ServiceError> {
-        let id = call.session_id()?;
+    pub(super) async fn session(&self) -> Result<SessionId, ServiceError> {
+        let id = self.session_id()?;
         let known = self.services.sessions.client_session(&id);
         // While a session is parked or moves, its statements queue.
         let takes_statements = |it: SessionRecord| match it.state() {
@@ -181,21 +132,39 @@ impl Flight {
         if !known.is_some_and(takes_statements) {
             let new = NewClientSession {
                 spark_session_id: Uuid::new_v4().to_string(),
-                host: call.host.clone(),
-                pool: call.pool.clone(),
-                is_first_connection: (!call.has_cookie).then(|| call.peer.has_greeted()),
+                host: self.host.clone(),
+                pool: self.pool.clone(),
+                is_first_connection: (!self.has_cookie).then(|| self.peer.has_greeted()),
                 ..NewClientSession::default()
             };
-            let caller = call.caller_now(self);
+            let caller = self.caller_now();
             self.services
                 .sessions
                 .open_client_session(&caller, &id, new)
                 .await?;
-            if !call.has_cookie {
-                tokio::spawn(close_with(self.services.clone(), call.clone(), id.clone()));
+            if !self.has_cookie {
+                tokio::spawn(self.clone().close_with_connection(id.clone()));
             }
         }
         Ok(id)
+    }
+
+    /// Closes the session when the client's connection closes. Only used for clients without the cookie, because they
+    /// cannot reach the session again. If the node shuts down first, the session stays open, so that the client gets an
+    /// error when it reconnects.
+    async fn close_with_connection(self, session: SessionId) {
+        tokio::select! {
+            () = self.peer.closed.cancelled() => {}
+            () = self.services.core.drained() => return,
+        }
+        if let Err(error) = self
+            .services
+            .sessions
+            .close_session(&self.caller_now(), &session)
+            .await
+        {
+            tracing::debug!(session_id = %session, %error, "the session of a client that left is not closed");
+        }
     }
 
     /// Returns the value for the header `Authorization`, which the client sends with all calls after its login.
@@ -220,22 +189,6 @@ impl Flight {
         };
         let credential = token.map(|token| format!("Bearer {token}"));
         credential.map_or(Some(authorization.clone()), |it| it.parse().ok())
-    }
-}
-
-/// Closes the session when the client's connection closes. Only used for clients without the cookie, because they
-/// cannot reach the session again. If the node shuts down first, the session stays open, so that the client gets an
-/// error when it reconnects.
-async fn close_with(services: Services, call: Call, session: SessionId) {
-    tokio::select! {
-        () = call.peer.closed.cancelled() => {}
-        () = services.core.drained() => return,
-    }
-    let caller = call
-        .caller
-        .with_leader_deadline(Instant::now() + services.core.options().leader_wait);
-    if let Err(error) = services.sessions.close_session(&caller, &session).await {
-        tracing::debug!(session_id = %session, %error, "the session of a client that left is not closed");
     }
 }
 

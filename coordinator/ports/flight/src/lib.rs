@@ -28,28 +28,24 @@ mod status;
 mod table_schema;
 mod updates;
 
-use std::convert::Infallible;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use arrow_flight::flight_service_server::FlightServiceServer;
-use http::header;
+use http::request::Parts;
+use http::{Request, Response, header};
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
-use tonic::server::NamedService;
-use tonic::service::Routes;
+use tonic::server::NamedService as _;
 use tonic::transport::Server;
-use tower::Service as HttpService;
+use tower::Service as _;
 
-use call::Flight;
+use call::Call;
 use libra_config::Port;
 use libra_front::tls::Connections;
-use libra_front::{Access, Front, PortServer, counted, serve_grpc, until_sent};
+use libra_front::{Access, Front, PortServer, counted, grpc_routes, serve_grpc, until_sent};
 use libra_service::{
-    AuthService, Core, Held, Limit, PoolService, ResultService, ServiceError, SessionService,
+    AuthService, Core, Limit, PoolService, ResultService, ServiceError, SessionService,
     StatementService,
 };
 
@@ -77,10 +73,9 @@ pub fn start(
     closing: CancellationToken,
 ) -> PortServer {
     let header_bytes = services.core.options().config.limits.header_bytes;
-    let flight = Flight { services, front };
-    let server =
-        FlightServiceServer::new(flight.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
-    let routes = Routes::new(AuthenticatedService { flight, server });
+    let routes = grpc_routes(FlightServiceServer::<Call>::NAME, move |request| {
+        handle(front.clone(), services.clone(), request)
+    });
     let served = serve_grpc(
         Port::Flight,
         connections,
@@ -92,62 +87,36 @@ pub fn start(
     PortServer::start(closing, SHUTDOWN_GRACE, served)
 }
 
-/// Counts a call against the node's limits. Returns its place among the requests or streams, and its request memory.
-fn hold(access: &Access, path: &str) -> Result<(Held, Held), ServiceError> {
-    let limit = if path.ends_with("/DoGet") {
+/// Authenticates a call, and answers it.
+async fn handle(front: Front, services: Services, request: Request<Body>) -> Response<Body> {
+    let (parts, body) = request.into_parts();
+    let access = front.driver_access(&parts).await;
+    let response = try_handle(services, &access, parts, body).await;
+    response.unwrap_or_else(|error| access.driver_status(error.into()).into_http())
+}
+
+/// Counts a call against the node's limits, and passes it to the Flight service.
+async fn try_handle(
+    services: Services,
+    access: &Access,
+    parts: Parts,
+    body: Body,
+) -> Result<Response<Body>, ServiceError> {
+    let call = Call::new(services, access, &parts)?;
+    let limit = if parts.uri.path().ends_with("/DoGet") {
         Limit::Streams
     } else {
         Limit::Requests
     };
-    let holder = access.holder();
-    Ok((holder.hold(limit, 1)?, holder.hold(Limit::RequestBytes, 0)?))
-}
-
-/// Authenticates each call, and passes it to the Flight service.
-#[derive(Clone)]
-struct AuthenticatedService {
-    flight: Flight,
-    server: FlightServiceServer<Flight>,
-}
-
-impl NamedService for AuthenticatedService {
-    const NAME: &'static str = <FlightServiceServer<Flight> as NamedService>::NAME;
-}
-
-impl HttpService<http::Request<Body>> for AuthenticatedService {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<http::Response<Body>, Infallible>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
+    let held = access.holder().hold(limit, 1)?;
+    let memory = Arc::new(access.holder().hold(Limit::RequestBytes, 0)?);
+    let body = counted(body, Arc::clone(&memory), access.clone());
+    let cookie = call.new_cookie();
+    let mut server = FlightServiceServer::new(call).max_decoding_message_size(MAX_REQUEST_BYTES);
+    let response = server.call(Request::from_parts(parts, body));
+    let Ok(mut response) = access.run_while_valid(true, response).await?;
+    if let Some(cookie) = cookie {
+        response.headers_mut().insert(header::SET_COOKIE, cookie);
     }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let Self { flight, mut server } = self.clone();
-        Box::pin(async move {
-            let (mut parts, body) = request.into_parts();
-            let call = match flight.identify(&parts).await {
-                Ok(call) => call,
-                Err(status) => return Ok(status.into_http()),
-            };
-            let (access, cookie) = (call.access.clone(), call.new_cookie());
-            let (held, memory) = match hold(&access, parts.uri.path()) {
-                Ok((held, memory)) => (held, Arc::new(memory)),
-                Err(error) => return Ok(access.driver_status(error.into()).into_http()),
-            };
-            parts.extensions.insert(call);
-            let body = counted(body, Arc::clone(&memory), access.clone());
-            let response = server.call(http::Request::from_parts(parts, body));
-            let mut response = match access.run_while_valid(true, response).await {
-                Ok(response) => until_sent(response?, held),
-                Err(error) => return Ok(access.driver_status(error.into()).into_http()),
-            };
-            drop(memory);
-            if let Some(cookie) = cookie {
-                response.headers_mut().insert(header::SET_COOKIE, cookie);
-            }
-            Ok(response)
-        })
-    }
+    Ok(until_sent(response, held))
 }

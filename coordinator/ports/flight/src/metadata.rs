@@ -13,7 +13,7 @@ use libra_proto::sql::quoted;
 use libra_service::ServiceError;
 use serde_json::Value;
 
-use super::call::{Call, Flight};
+use super::call::Call;
 use super::messages::{Messages, batch_messages, schema_message};
 use super::prepared::Query;
 use super::status::unsupported;
@@ -31,7 +31,7 @@ struct Table {
     schema: Schema,
 }
 
-impl Flight {
+impl Call {
     /// Responds to a metadata request with the schema of the requested list. The client gets the list itself with the
     /// next call.
     pub(super) fn metadata_info(
@@ -54,25 +54,21 @@ impl Flight {
     }
 
     /// Returns the list that a metadata request asks for.
-    pub(super) async fn metadata(
-        &self,
-        call: &Call,
-        command: Command,
-    ) -> Result<Messages, Failure> {
-        call.refuse_expired()?;
+    pub(super) async fn metadata(&self, command: Command) -> Result<Messages, Failure> {
+        self.refuse_expired()?;
         let batch = match command {
             Command::CommandGetCatalogs(catalogs) => {
                 let mut builder = catalogs.into_builder();
-                for name in self.catalogs(call, None).await? {
+                for name in self.catalogs(None).await? {
                     builder.append(name);
                 }
                 builder.build()
             }
             Command::CommandGetDbSchemas(schemas) => {
-                return self.schemas(call, schemas).await.map(batch_messages);
+                return self.schemas(schemas).await.map(batch_messages);
             }
             Command::CommandGetTables(tables) => {
-                return self.tables(call, tables).await.map(batch_messages);
+                return self.tables(tables).await.map(batch_messages);
             }
             Command::CommandGetTableTypes(types) => {
                 let mut builder = types.into_builder();
@@ -91,40 +87,32 @@ impl Flight {
         Ok(batch_messages(batch.map_err(ServiceError::internal)?))
     }
 
-    async fn catalogs(&self, call: &Call, only: Option<&str>) -> Result<Vec<String>, Failure> {
+    async fn catalogs(&self, only: Option<&str>) -> Result<Vec<String>, Failure> {
         if let Some(catalog) = only {
             // An empty catalog name asks for schemas that belong to no catalog. Spark has no such schemas.
             let catalog = Some(catalog.to_owned()).filter(|it| !it.is_empty());
             return Ok(catalog.into_iter().collect());
         }
-        self.names(call, "SHOW CATALOGS".to_owned(), 0).await
+        self.names("SHOW CATALOGS".to_owned(), 0).await
     }
 
     /// The schemas that match the request, with their catalogs.
-    async fn schemas(
-        &self,
-        call: &Call,
-        request: CommandGetDbSchemas,
-    ) -> Result<RecordBatch, Failure> {
-        let catalogs = self.catalogs(call, request.catalog.as_deref()).await?;
+    async fn schemas(&self, request: CommandGetDbSchemas) -> Result<RecordBatch, Failure> {
+        let catalogs = self.catalogs(request.catalog.as_deref()).await?;
         let pattern = request.db_schema_filter_pattern.as_deref();
         let like = pattern.map(|it| format!(" LIKE '{}'", spark_pattern(it)));
         let like = like.unwrap_or_default();
         let mut builder = request.into_builder();
         for catalog in catalogs {
             let sql = format!("SHOW SCHEMAS IN {}{like}", quoted(&catalog));
-            for schema in self.names(call, sql, 0).await? {
+            for schema in self.names(sql, 0).await? {
                 builder.append(&catalog, schema);
             }
         }
         Ok(builder.build().map_err(ServiceError::internal)?)
     }
 
-    async fn tables(
-        &self,
-        call: &Call,
-        mut request: CommandGetTables,
-    ) -> Result<RecordBatch, Failure> {
+    async fn tables(&self, mut request: CommandGetTables) -> Result<RecordBatch, Failure> {
         // Some clients send `table` in lower case.
         for kind in &mut request.table_types {
             kind.make_ascii_uppercase();
@@ -133,7 +121,7 @@ impl Flight {
             catalog: request.catalog.clone(),
             db_schema_filter_pattern: request.db_schema_filter_pattern.clone(),
         };
-        let schemas = self.schemas(call, schemas).await?;
+        let schemas = self.schemas(schemas).await?;
         let (catalogs, names) = (text(&schemas, 0), text(&schemas, 1));
         let schemas = catalogs.iter().flatten().zip(names.iter().flatten());
         let schemas = schemas.map(|(catalog, schema)| (catalog.to_owned(), schema.to_owned()));
@@ -145,9 +133,9 @@ impl Flight {
             let pattern = pattern.as_str();
             async move {
                 let tables = if with_columns {
-                    self.tables_with_columns(call, &sql_name, pattern).await?
+                    self.tables_with_columns(&sql_name, pattern).await?
                 } else {
-                    self.table_names(call, &sql_name, pattern).await?
+                    self.table_names(&sql_name, pattern).await?
                 };
                 Ok::<_, Failure>((catalog, schema, tables))
             }
@@ -165,20 +153,15 @@ impl Flight {
         Ok(builder.build().map_err(ServiceError::internal)?)
     }
 
-    async fn table_names(
-        &self,
-        call: &Call,
-        schema: &str,
-        pattern: &str,
-    ) -> Result<Vec<Table>, Failure> {
+    async fn table_names(&self, schema: &str, pattern: &str) -> Result<Vec<Table>, Failure> {
         let views = format!("SHOW VIEWS IN {schema} LIKE '{pattern}'");
-        let views = match self.names(call, views, 1).await {
+        let views = match self.names(views, 1).await {
             // Catalogs without views refuse this statement.
             Err(Failure::Status(_)) => Vec::new(),
             views => views?,
         };
         let tables = format!("SHOW TABLES IN {schema} LIKE '{pattern}'");
-        let tables = self.names(call, tables, 1).await?;
+        let tables = self.names(tables, 1).await?;
         let views: std::collections::HashSet<_> = views.into_iter().collect();
         let tables = tables.into_iter().map(|name| Table {
             kind: if views.contains(&name) { VIEW } else { TABLE },
@@ -190,12 +173,11 @@ impl Flight {
 
     async fn tables_with_columns(
         &self,
-        call: &Call,
         schema: &str,
         pattern: &str,
     ) -> Result<Vec<Table>, Failure> {
         let sql = format!("SHOW TABLE EXTENDED IN {schema} LIKE '{pattern}'");
-        let rows = self.rows(call, described(sql)).await?;
+        let rows = self.rows(described(sql)).await?;
         let tables = rows.into_iter().filter_map(|row| {
             let [
                 _,
@@ -218,8 +200,8 @@ impl Flight {
 
     /// Runs a statement such as `SHOW TABLES`, and returns one column of its rows. Omits temporary views, because they
     /// belong to no schema.
-    async fn names(&self, call: &Call, sql: String, column: usize) -> Result<Vec<String>, Failure> {
-        let rows = self.rows(call, described(sql)).await?;
+    async fn names(&self, sql: String, column: usize) -> Result<Vec<String>, Failure> {
+        let rows = self.rows(described(sql)).await?;
         let rows = rows
             .into_iter()
             .filter(|row| !row.contains(&Value::Bool(true)));

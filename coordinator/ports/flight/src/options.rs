@@ -6,7 +6,7 @@ use bytes::Bytes;
 use libra_front::Failure;
 use prost::{Message, Oneof};
 
-use super::call::{Call, Flight};
+use super::call::Call;
 use super::prepared::Query;
 use super::status::malformed;
 use libra_proto::sql::quoted;
@@ -57,7 +57,7 @@ struct CloseResult {
 }
 
 /// Sets options: `catalog`, `schema`, or keys of Spark's configuration.
-pub(super) async fn set(flight: &Flight, call: &Call, body: &Bytes) -> Result<Vec<u8>, Failure> {
+pub(super) async fn set(call: &Call, body: &Bytes) -> Result<Vec<u8>, Failure> {
     let mut result = SetResult::default();
     for (name, option) in Options::decode(body.clone()).map_err(malformed)?.options {
         let value = match option.value {
@@ -78,7 +78,7 @@ pub(super) async fn set(flight: &Flight, call: &Call, body: &Bytes) -> Result<Ve
             (key, Some(value)) => format!("SET {} = {}", quoted(key), quoted(&value)),
             (key, None) => format!("RESET {}", quoted(key)),
         };
-        match flight.result(call, Query::new(sql)).await {
+        match call.result(Query::new(sql)).await {
             Ok(_) => {}
             // Spark refuses the option.
             Err(Failure::Status(_)) => {
@@ -96,9 +96,9 @@ fn text(value: &str) -> String {
 }
 
 /// Returns the session's current catalog and schema.
-pub(super) async fn get(flight: &Flight, call: &Call) -> Result<Vec<u8>, Failure> {
+pub(super) async fn get(call: &Call) -> Result<Vec<u8>, Failure> {
     let query = Query::new("SELECT current_catalog() AS catalog, current_schema() AS schema");
-    let rows = flight.rows(call, query).await?;
+    let rows = call.rows(query).await?;
     let values = rows.into_iter().flatten();
     let options = ["catalog", "schema"]
         .into_iter()
@@ -115,12 +115,12 @@ pub(super) async fn get(flight: &Flight, call: &Call) -> Result<Vec<u8>, Failure
 }
 
 /// Closes the session, if any statement has opened it.
-pub(super) async fn close(flight: &Flight, call: &Call) -> Result<Vec<u8>, Failure> {
+pub(super) async fn close(call: &Call) -> Result<Vec<u8>, Failure> {
     let id = call.session_id()?;
-    let known = flight.services.sessions.client_session(&id);
+    let known = call.services.sessions.client_session(&id);
     if known.is_some_and(|known| known.state().is_live()) {
-        let caller = call.caller_now(flight);
-        flight.services.sessions.close_session(&caller, &id).await?;
+        let caller = call.caller_now();
+        call.services.sessions.close_session(&caller, &id).await?;
     }
     Ok(CloseResult { status: 1 }.encode_to_vec())
 }

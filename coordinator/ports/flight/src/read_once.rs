@@ -10,7 +10,7 @@ use libra_service::{OneTimeResult, ServiceError, StatementSnapshot};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::call::{Call, Flight};
+use super::call::Call;
 use super::messages::{Messages, unframed};
 use super::{months, status};
 
@@ -18,17 +18,16 @@ use super::{months, status};
 /// explain the interruption.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Flight {
+impl Call {
     /// The schema of a result that is not stored, as an Arrow message.
     pub(super) async fn schema_once(
         &self,
-        call: &Call,
         statement: &StatementSnapshot,
     ) -> Result<Bytes, ServiceError> {
         let (columns, schema) = self
             .services
             .results
-            .columns_once(&call.caller, statement)
+            .columns_once(&self.caller, statement)
             .await?;
         if months::are_in(&columns) {
             months::readable_schema(&schema)
@@ -40,17 +39,16 @@ impl Flight {
     /// All rows of a result that is not stored.
     pub(super) async fn read_once(
         &self,
-        call: &Call,
         statement: &StatementSnapshot,
     ) -> Result<Messages, Failure> {
         let reading = self
             .services
             .results
-            .read_once(&call.caller, statement)
+            .read_once(&self.caller, statement)
             .await?;
         let has_months = months::are_in(&reading.columns());
         let (flight, job) = (self.clone(), statement.job());
-        let access = call.access.clone();
+        let access = self.access.clone();
         let messages = stream::try_unfold(reading, move |mut reading: OneTimeResult| {
             let (flight, access) = (flight.clone(), access.clone());
             async move {
@@ -75,7 +73,7 @@ impl Flight {
             let messages = messages.iter().map(unframed).map(Ok::<_, Status>);
             stream::iter(messages.collect::<Vec<_>>())
         });
-        let access = &call.access;
+        let access = &self.access;
         let messages = access.stream_while_valid(access.has_submitted(job), messages.try_flatten());
         if has_months {
             Ok(months::readable(messages).await?)

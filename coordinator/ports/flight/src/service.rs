@@ -20,7 +20,7 @@ use libra_proto::types::JobId;
 use prost::Message;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::call::{Call, Flight};
+use super::call::Call;
 use super::messages::{Messages, schema_message};
 use super::prepared::{PrepareResult, Prepared, Query};
 use super::statements::{PollRequest, parse_ticket, schema_of};
@@ -52,47 +52,39 @@ const ACTIONS: [(&str, &str); 7] = [
 /// Actions that are about an existing statement.
 const STATEMENT_ACTIONS: [&str; 2] = ["CancelFlightInfo", "CancelQuery"];
 
-impl Flight {
-    async fn flight_info(
-        &self,
-        call: &Call,
-        descriptor: FlightDescriptor,
-    ) -> Result<FlightInfo, Failure> {
+impl Call {
+    async fn flight_info(&self, descriptor: FlightDescriptor) -> Result<FlightInfo, Failure> {
         let command = command(&descriptor.cmd)?;
         let is_prepared = matches!(command, Command::CommandPreparedStatementQuery(_));
         match query_of(command)? {
             Ok(query) => {
                 // The driver needs no columns, because it has prepared the query.
-                let reads_at_once = call.cancels_only_reads
+                let reads_at_once = self.cancels_only_reads
                     && is_prepared
                     && Prepared::from(query.clone()).returns_rows();
-                self.query(call, query, descriptor, reads_at_once).await
+                self.query(query, descriptor, reads_at_once).await
             }
             Err(command) => {
                 // This request shows that the driver has just started: drivers do not send it when they reconnect.
                 if matches!(command, Command::CommandGetSqlInfo(_)) {
-                    call.peer.note_greeting();
+                    self.peer.note_greeting();
                 }
                 self.metadata_info(&command, descriptor)
             }
         }
     }
 
-    async fn poll_info(
-        &self,
-        call: &Call,
-        descriptor: FlightDescriptor,
-    ) -> Result<PollInfo, Failure> {
+    async fn poll_info(&self, descriptor: FlightDescriptor) -> Result<PollInfo, Failure> {
         let request = match query_of(command(&descriptor.cmd)?)? {
             Ok(query) => {
-                call.refuse_expired()?;
+                self.refuse_expired()?;
                 PollRequest::New(query)
             }
             Err(Command::TicketStatementQuery(ticket)) => {
                 PollRequest::Submitted(parse_ticket(&ticket)?.0)
             }
             Err(command) => {
-                call.refuse_expired()?;
+                self.refuse_expired()?;
                 let info = self.metadata_info(&command, descriptor)?;
                 return Ok(PollInfo {
                     info: Some(info),
@@ -101,30 +93,30 @@ impl Flight {
                 });
             }
         };
-        self.poll(call, request, descriptor).await
+        self.poll(request, descriptor).await
     }
 
-    async fn schema(&self, call: &Call, descriptor: &FlightDescriptor) -> Result<Bytes, Failure> {
+    async fn schema(&self, descriptor: &FlightDescriptor) -> Result<Bytes, Failure> {
         match query_of(command(&descriptor.cmd)?)? {
-            Ok(query) => self.query_schema(call, &Prepared::from(query)).await,
+            Ok(query) => self.query_schema(&Prepared::from(query)).await,
             Err(command) => Ok(schema_message(&*super::metadata::schema(&command)?)?),
         }
     }
 
     /// The schema of a query's result, as an Arrow message.
-    async fn query_schema(&self, call: &Call, prepared: &Prepared) -> Result<Bytes, Failure> {
+    async fn query_schema(&self, prepared: &Prepared) -> Result<Bytes, Failure> {
         match prepared.for_schema() {
             None => Ok(schema_message(&Schema::empty())?),
-            Some(query) => Ok(schema_of(&self.result(call, query).await?).await?),
+            Some(query) => Ok(schema_of(&self.result(query).await?).await?),
         }
     }
 
     /// Prepares a statement. Spark does not run the statement yet. Spark only runs a query that finds the columns, with
     /// NULL for each parameter. If this query fails, for example because a function needs another type, the response
     /// contains no columns.
-    async fn prepare(&self, call: &Call, prepared: &Prepared) -> Result<PrepareResult, Failure> {
-        let dataset_schema = if call.reads_prepared_schema {
-            match self.query_schema(call, prepared).await {
+    async fn prepare(&self, prepared: &Prepared) -> Result<PrepareResult, Failure> {
+        let dataset_schema = if self.reads_prepared_schema {
+            match self.query_schema(prepared).await {
                 Err(Failure::Status(status)) if is_about_sql(&status) => {
                     schema_message(&Schema::empty())?
                 }
@@ -141,25 +133,21 @@ impl Flight {
         })
     }
 
-    async fn get(&self, call: &Call, ticket: Ticket) -> Result<Messages, Failure> {
+    async fn get(&self, ticket: Ticket) -> Result<Messages, Failure> {
         match command(&ticket.ticket)? {
-            Command::TicketStatementQuery(ticket) => self.read(call, parse_ticket(&ticket)?).await,
-            command => self.metadata(call, command).await,
+            Command::TicketStatementQuery(ticket) => self.read(parse_ticket(&ticket)?).await,
+            command => self.metadata(command).await,
         }
     }
 
-    async fn put(
-        &self,
-        call: &Call,
-        mut messages: Streaming<FlightData>,
-    ) -> Result<Vec<u8>, Failure> {
+    async fn put(&self, mut messages: Streaming<FlightData>) -> Result<Vec<u8>, Failure> {
         let first = messages.message().await?.ok_or_else(|| malformed(()))?;
         let descriptor = first.flight_descriptor.as_ref();
         let descriptor = descriptor.ok_or_else(|| malformed(()))?;
         match command(&descriptor.cmd)? {
             Command::CommandStatementUpdate(update) => {
                 no_transaction(update.transaction_id.as_ref())?;
-                let record_count = self.update(call, Query::new(update.query)).await?;
+                let record_count = self.update(Query::new(update.query)).await?;
                 Ok(DoPutUpdateResult { record_count }.encode_to_vec())
             }
             Command::CommandPreparedStatementQuery(query) => {
@@ -175,8 +163,8 @@ impl Flight {
                 let prepared = Prepared::read(&update.prepared_statement_handle)?;
                 let bound = parameters::read(first, messages, prepared.marker_count() > 0).await?;
                 let queries = prepared.with(&bound).queries();
-                let mut record_count = self.update_each(call, queries).await?;
-                if call.reads_prepared_schema {
+                let mut record_count = self.update_each(queries).await?;
+                if self.reads_prepared_schema {
                     // After a count of -1, JDBC drivers treat the statement as a query, and would run it a second time
                     // to get rows.
                     record_count = record_count.max(0);
@@ -189,17 +177,17 @@ impl Flight {
         }
     }
 
-    async fn run_action(&self, call: &Call, action: Action) -> Result<Option<Vec<u8>>, Failure> {
+    async fn run_action(&self, action: Action) -> Result<Option<Vec<u8>>, Failure> {
         let body = &action.body;
         if !STATEMENT_ACTIONS.contains(&action.r#type.as_str()) {
-            call.refuse_expired()?;
+            self.refuse_expired()?;
         }
         match action.r#type.as_str() {
             "CreatePreparedStatement" => {
                 let request: ActionCreatePreparedStatementRequest = unpacked(body)?;
                 no_transaction(request.transaction_id.as_ref())?;
                 let prepared = Prepared::new(request.query);
-                Ok(Some(self.prepare(call, &prepared).await?.encoded()))
+                Ok(Some(self.prepare(&prepared).await?.encoded()))
             }
             "ClosePreparedStatement" => {
                 let _: ActionClosePreparedStatementRequest = unpacked(body)?;
@@ -207,14 +195,14 @@ impl Flight {
             }
             "CancelFlightInfo" => {
                 let request = CancelFlightInfoRequest::decode(body.clone()).map_err(malformed)?;
-                let status = self.cancel(call, &request.info.unwrap_or_default()).await?;
+                let status = self.cancel(&request.info.unwrap_or_default()).await?;
                 Ok(Some(CancelFlightInfoResult::new(status).encode_to_vec()))
             }
             "CancelQuery" => {
                 let request: ActionCancelQueryRequest = unpacked(body)?;
                 let info = FlightInfo::decode(request.info).map_err(malformed)?;
                 // Both actions use the same result codes.
-                let status = self.cancel(call, &info).await?;
+                let status = self.cancel(&info).await?;
                 let result = CancelFlightInfoResult::new(status).encode_to_vec();
                 let any = Any {
                     type_url:
@@ -224,9 +212,9 @@ impl Flight {
                 };
                 Ok(Some(any.encode_to_vec()))
             }
-            "SetSessionOptions" => options::set(self, call, body).await.map(Some),
-            "GetSessionOptions" => options::get(self, call).await.map(Some),
-            "CloseSession" => options::close(self, call).await.map(Some),
+            "SetSessionOptions" => options::set(self, body).await.map(Some),
+            "GetSessionOptions" => options::get(self).await.map(Some),
+            "CloseSession" => options::close(self).await.map(Some),
             "BeginTransaction" | "EndTransaction" | "BeginSavepoint" | "EndSavepoint" => {
                 Err(unsupported(NO_TRANSACTIONS).into())
             }
@@ -236,12 +224,12 @@ impl Flight {
     }
 
     /// Cancels the query that belongs to a `FlightInfo` of Libra.
-    async fn cancel(&self, call: &Call, info: &FlightInfo) -> Result<CancelStatus, Failure> {
+    async fn cancel(&self, info: &FlightInfo) -> Result<CancelStatus, Failure> {
         let job = std::str::from_utf8(&info.app_metadata).ok();
         let job: Option<JobId> = job.and_then(|job| job.parse().ok());
         let job =
             job.ok_or_else(|| Status::invalid_argument("the FlightInfo names no statement"))?;
-        let caller = call.caller_now(self);
+        let caller = self.caller_now();
         let statement = self.services.statements.cancel(&caller, job, None).await?;
         Ok(match statement.record.state() {
             StatementState::Cancelled => CancelStatus::Cancelled,
@@ -287,7 +275,7 @@ fn unpacked<T: ProstMessageExt>(encoded: &Bytes) -> Result<T, Status> {
 }
 
 #[tonic::async_trait]
-impl FlightService for Flight {
+impl FlightService for Call {
     type HandshakeStream = BoxStream<'static, Result<HandshakeResponse, Status>>;
     type ListFlightsStream = BoxStream<'static, Result<FlightInfo, Status>>;
     type DoGetStream = Messages;
@@ -300,7 +288,7 @@ impl FlightService for Flight {
         &self,
         request: Request<Streaming<HandshakeRequest>>,
     ) -> Result<Response<Self::HandshakeStream>, Status> {
-        Call::of(&request)?.peer.note_greeting();
+        self.peer.note_greeting();
         let credential = self.credential(request.metadata().as_ref());
         let mut response = Response::new(Box::pin(stream::empty()) as Self::HandshakeStream);
         let credential = credential.and_then(|it| it.to_str().ok()?.parse().ok());
@@ -321,29 +309,26 @@ impl FlightService for Flight {
         &self,
         request: Request<FlightDescriptor>,
     ) -> Result<Response<FlightInfo>, Status> {
-        let call = Call::of(&request)?;
-        let info = self.flight_info(&call, request.into_inner()).await;
+        let info = self.flight_info(request.into_inner()).await;
         info.map(Response::new)
-            .map_err(|failure| call.access.driver_status(failure))
+            .map_err(|failure| self.access.driver_status(failure))
     }
 
     async fn poll_flight_info(
         &self,
         request: Request<FlightDescriptor>,
     ) -> Result<Response<PollInfo>, Status> {
-        let call = Call::of(&request)?;
-        let info = self.poll_info(&call, request.into_inner()).await;
+        let info = self.poll_info(request.into_inner()).await;
         info.map(Response::new)
-            .map_err(|failure| call.access.driver_status(failure))
+            .map_err(|failure| self.access.driver_status(failure))
     }
 
     async fn get_schema(
         &self,
         request: Request<FlightDescriptor>,
     ) -> Result<Response<SchemaResult>, Status> {
-        let call = Call::of(&request)?;
-        let schema = self.schema(&call, request.get_ref()).await;
-        let schema = schema.map_err(|failure| call.access.driver_status(failure))?;
+        let schema = self.schema(request.get_ref()).await;
+        let schema = schema.map_err(|failure| self.access.driver_status(failure))?;
         Ok(Response::new(SchemaResult { schema }))
     }
 
@@ -351,20 +336,18 @@ impl FlightService for Flight {
         &self,
         request: Request<Ticket>,
     ) -> Result<Response<Self::DoGetStream>, Status> {
-        let call = Call::of(&request)?;
-        let messages = self.get(&call, request.into_inner()).await;
+        let messages = self.get(request.into_inner()).await;
         messages
             .map(Response::new)
-            .map_err(|failure| call.access.driver_status(failure))
+            .map_err(|failure| self.access.driver_status(failure))
     }
 
     async fn do_put(
         &self,
         request: Request<Streaming<FlightData>>,
     ) -> Result<Response<Self::DoPutStream>, Status> {
-        let call = Call::of(&request)?;
-        let put = self.put(&call, request.into_inner()).await;
-        let put = put.map_err(|failure| call.access.driver_status(failure))?;
+        let put = self.put(request.into_inner()).await;
+        let put = put.map_err(|failure| self.access.driver_status(failure))?;
         let app_metadata = put.into();
         let result = [Ok(PutResult { app_metadata })];
         Ok(Response::new(Box::pin(stream::iter(result))))
@@ -374,9 +357,8 @@ impl FlightService for Flight {
         &self,
         request: Request<Action>,
     ) -> Result<Response<Self::DoActionStream>, Status> {
-        let call = Call::of(&request)?;
-        let result = self.run_action(&call, request.into_inner()).await;
-        let result = result.map_err(|failure| call.access.driver_status(failure))?;
+        let result = self.run_action(request.into_inner()).await;
+        let result = result.map_err(|failure| self.access.driver_status(failure))?;
         let result = result.map(|body| Ok(ActionResult::new(body)));
         Ok(Response::new(Box::pin(stream::iter(result))))
     }

@@ -23,7 +23,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::call::{Call, Flight};
+use super::call::Call;
 use super::messages::{Messages, schema_message};
 use super::prepared::Query;
 use super::{months, status};
@@ -92,17 +92,17 @@ impl Drop for AwaitedStatement {
     }
 }
 
-impl Flight {
+impl Call {
     /// Submits a query as a statement.
-    async fn submit(&self, call: &Call, query: Query) -> Result<AwaitedStatement, ServiceError> {
+    async fn submit(&self, query: Query) -> Result<AwaitedStatement, ServiceError> {
         let submission = Submission {
-            session: self.session(call).await?,
+            session: self.session().await?,
             request: SubmitRequest {
                 code: query.sql,
                 parameters: query.parameters,
-                pool: Some(call.pool.clone()),
-                tags: call.tags.clone(),
-                reuse: call.reuse,
+                pool: Some(self.pool.clone()),
+                tags: self.tags.clone(),
+                reuse: self.reuse,
                 description: query.description.map(str::to_owned),
                 ..SubmitRequest::default()
             },
@@ -110,9 +110,9 @@ impl Flight {
             body_hash: Vec::new(),
             source: StatementSource::Flight,
             client: Some(Client::InOpenSession),
-            trace_context: call.trace.clone(),
+            trace_context: self.trace.clone(),
         };
-        let (services, caller) = (self.services.clone(), call.caller_now(self));
+        let (services, caller) = (self.services.clone(), self.caller_now());
         // Submits the statement in a task of its own: if the client disconnects now, the task's result is dropped,
         // which cancels the statement.
         let task = tokio::spawn(async move {
@@ -131,7 +131,6 @@ impl Flight {
     /// the result, and the response has no columns. The client then waits for the result in the call that reads it.
     pub(super) async fn query(
         &self,
-        call: &Call,
         query: Query,
         descriptor: FlightDescriptor,
         reads_at_once: bool,
@@ -141,16 +140,15 @@ impl Flight {
         } else {
             NO_TIMEOUT
         };
-        let submitted = self.submit(call, query).await?;
-        let statement = self.sent_and_readable(call, submitted, wait).await?;
-        self.info(call, &succeeded(statement)?, descriptor).await
+        let submitted = self.submit(query).await?;
+        let statement = self.sent_and_readable(submitted, wait).await?;
+        self.info(&succeeded(statement)?, descriptor).await
     }
 
     /// As [`AwaitedStatement::readable`], but submits the statement again if its Spark session was lost before Spark got
     /// the statement.
     async fn sent_and_readable(
         &self,
-        call: &Call,
         submitted: AwaitedStatement,
         wait: Duration,
     ) -> Result<StatementSnapshot, ServiceError> {
@@ -158,54 +156,49 @@ impl Flight {
         if !was_never_sent(&statement) {
             return Ok(statement);
         }
-        call.refuse_expired()?;
+        self.refuse_expired()?;
         let record = &statement.record;
         let query = Query {
             parameters: serde_json::from_str(&record.parameters).ok(),
             ..Query::new(record.code.clone())
         };
-        self.submit(call, query).await?.readable(wait).await
+        self.submit(query).await?.readable(wait).await
     }
 
     /// Runs a query, and opens its result.
-    pub(super) async fn result(&self, call: &Call, query: Query) -> Result<OpenResult, Failure> {
-        let submitted = self.submit(call, query.clone()).await?;
+    pub(super) async fn result(&self, query: Query) -> Result<OpenResult, Failure> {
+        let submitted = self.submit(query.clone()).await?;
         let mut statement = submitted.ended(NO_TIMEOUT).await?;
         if was_never_sent(&statement) {
-            statement = self.submit(call, query).await?.ended(NO_TIMEOUT).await?;
+            statement = self.submit(query).await?.ended(NO_TIMEOUT).await?;
         }
         let statement = succeeded(statement)?;
         Ok(self
             .services
             .results
-            .open_result(&call.caller, &statement)
+            .open_result(&self.caller, &statement)
             .await?)
     }
 
     /// Runs a query, and returns its rows in the JSON format of REST.
-    pub(super) async fn rows(
-        &self,
-        call: &Call,
-        query: Query,
-    ) -> Result<Vec<Vec<serde_json::Value>>, Failure> {
-        Ok(rows_of(&self.result(call, query).await?).await?)
+    pub(super) async fn rows(&self, query: Query) -> Result<Vec<Vec<serde_json::Value>>, Failure> {
+        Ok(rows_of(&self.result(query).await?).await?)
     }
 
     /// Submits a query or continues to wait for it, for at most [`POLL_WAIT`].
     pub(super) async fn poll(
         &self,
-        call: &Call,
         request: PollRequest,
         descriptor: FlightDescriptor,
     ) -> Result<PollInfo, Failure> {
         let statement = match request {
-            PollRequest::New(query) => self.submit(call, query).await?.readable(POLL_WAIT).await?,
-            PollRequest::Submitted(job) => self.until_readable(call, job, POLL_WAIT).await?,
+            PollRequest::New(query) => self.submit(query).await?.readable(POLL_WAIT).await?,
+            PollRequest::Submitted(job) => self.until_readable(job, POLL_WAIT).await?,
         };
         let statement = succeeded(statement)?;
         let is_readable = statement.is_readable();
         let next = FlightDescriptor::new_cmd(ticket(statement.job(), None).ticket);
-        let mut info = self.info(call, &statement, descriptor).await?;
+        let mut info = self.info(&statement, descriptor).await?;
         if !is_readable {
             info.endpoint.clear();
         }
@@ -220,11 +213,10 @@ impl Flight {
     /// Waits until the caller can read the result of a statement, but not longer than `wait`.
     async fn until_readable(
         &self,
-        call: &Call,
         job: JobId,
         wait: Duration,
     ) -> Result<StatementSnapshot, ServiceError> {
-        let (until, caller) = (Instant::now() + wait, call.caller_now(self));
+        let (until, caller) = (Instant::now() + wait, self.caller_now());
         let statement = self
             .services
             .statements
@@ -238,12 +230,8 @@ impl Flight {
 
     /// Waits until the caller can read the result of a statement. If the caller disconnects first, the statement is
     /// cancelled, but only if it belongs to the caller's session.
-    async fn await_result(
-        &self,
-        call: &Call,
-        job: JobId,
-    ) -> Result<StatementSnapshot, ServiceError> {
-        let (caller, session) = (call.caller_now(self), call.session_id()?);
+    async fn await_result(&self, job: JobId) -> Result<StatementSnapshot, ServiceError> {
+        let (caller, session) = (self.caller_now(), self.session_id()?);
         let own = self
             .services
             .statements
@@ -251,7 +239,7 @@ impl Flight {
             .await;
         let is_own_and_runs = own.is_ok_and(|own| !own.is_readable());
         if !is_own_and_runs {
-            return self.until_readable(call, job, NO_TIMEOUT).await;
+            return self.until_readable(job, NO_TIMEOUT).await;
         }
         let submitted = AwaitedStatement {
             services: self.services.clone(),
@@ -259,14 +247,13 @@ impl Flight {
             job,
             is_done: false,
         };
-        self.sent_and_readable(call, submitted, NO_TIMEOUT).await
+        self.sent_and_readable(submitted, NO_TIMEOUT).await
     }
 
     /// Returns the locations of a statement's result, and its schema. The schema is missing if the result is not
     /// readable yet.
     async fn info(
         &self,
-        call: &Call,
         statement: &StatementSnapshot,
         descriptor: FlightDescriptor,
     ) -> Result<FlightInfo, Failure> {
@@ -274,7 +261,7 @@ impl Flight {
         let manifest = statement.stored_result().map(|(_, it)| it);
         // If the statement has ended without a result, any node can answer the client, so no addresses are needed.
         let has_no_result = statement.has_ended() && manifest.is_none();
-        let called = call.authority.as_deref();
+        let called = self.authority.as_deref();
         let addresses =
             (!has_no_result).then(|| self.services.results.flight_addresses(manifest, called));
         let mut addresses = addresses.unwrap_or_default();
@@ -298,7 +285,7 @@ impl Flight {
         };
         if !statement.has_ended() {
             if statement.is_readable() {
-                info.schema = self.schema_once(call, statement).await?;
+                info.schema = self.schema_once(statement).await?;
                 // This node forwards the rows, even if another node gets them from Spark.
                 info.endpoint = vec![endpoint_here(job)];
             }
@@ -307,7 +294,7 @@ impl Flight {
         let opened = self
             .services
             .results
-            .open_result(&call.caller, statement)
+            .open_result(&self.caller, statement)
             .await?;
         info.schema = schema_of(&opened).await?;
         if let Some(reader) = &opened.reader {
@@ -316,7 +303,7 @@ impl Flight {
             }
             info.total_records = i64::try_from(reader.row_count()).unwrap_or(-1);
             let parts = reader.parts(PART_BYTES, MAX_PARTS);
-            if call.reads_all_endpoints && parts.len() > 1 {
+            if self.reads_all_endpoints && parts.len() > 1 {
                 info.endpoint = endpoints(job, parts, &info.endpoint[0].location);
             }
         }
@@ -327,20 +314,19 @@ impl Flight {
     /// Waits until a statement has ended, and returns its rows. `part`: the range of rows, `None` = all.
     pub(super) async fn read(
         &self,
-        call: &Call,
         (job, part): (JobId, Option<Range<u64>>),
     ) -> Result<Messages, Failure> {
-        let caller = call.caller_now(self);
+        let caller = self.caller_now();
         // The state of an ended statement is final, so this node's data is enough, even if it is stale.
         let here = caller.clone().with_stale_reads(true);
         let statement = match self.services.statements.statement(&here, job, None).await {
             Ok(known) if known.has_ended() => known,
-            _ => self.await_result(call, job).await?,
+            _ => self.await_result(job).await?,
         };
         // The statement was perhaps submitted again.
         let job = statement.job();
         if !statement.has_ended() && statement.is_readable() {
-            return self.read_once(call, &statement).await;
+            return self.read_once(&statement).await;
         }
         if !statement.has_ended() {
             let message = "this node is shutting down: read the result from another one";
@@ -362,7 +348,7 @@ impl Flight {
             return Err(already_read(job).into());
         }
         let has_months = months::are_in(reader.schema());
-        let access = call.access.clone();
+        let access = self.access.clone();
         let messages = reader
             .arrow_messages(part)
             .map(move |message| match message {
@@ -374,7 +360,7 @@ impl Flight {
                     Err(access.driver_status(unreadable(job, error).into()))
                 }
             });
-        let access = &call.access;
+        let access = &self.access;
         let messages = access.stream_while_valid(access.has_submitted(job), messages);
         if has_months {
             Ok(months::readable(messages).await?)

@@ -4,14 +4,14 @@ use libra_front::Failure;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
-use super::call::{Call, Flight};
+use super::call::Call;
 use super::prepared::Query;
 use super::statements::rows_of;
 
-impl Flight {
+impl Call {
     /// Runs a statement, and returns the number of changed rows. -1 if Spark does not report it.
-    pub(super) async fn update(&self, call: &Call, query: Query) -> Result<i64, Failure> {
-        let opened = self.result(call, query).await?;
+    pub(super) async fn update(&self, query: Query) -> Result<i64, Failure> {
+        let opened = self.result(query).await?;
         let Some(reader) = &opened.reader else {
             return Ok(-1);
         };
@@ -26,15 +26,11 @@ impl Flight {
     }
 
     /// Runs updates one after the other, and returns the total number of changed rows. Stops at the first error.
-    pub(super) async fn update_each(
-        &self,
-        call: &Call,
-        queries: Vec<Query>,
-    ) -> Result<i64, Failure> {
+    pub(super) async fn update_each(&self, queries: Vec<Query>) -> Result<i64, Failure> {
         let count = queries.len();
         let mut changed = 0;
         for (n, query) in queries.into_iter().enumerate() {
-            let more = self.update(call, query).await;
+            let more = self.update(query).await;
             let more = more.map_err(|failure| after_others(failure, n, count))?;
             let is_known = more >= 0 && changed >= 0;
             changed = if is_known { changed + more } else { -1 };

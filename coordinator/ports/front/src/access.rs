@@ -59,14 +59,14 @@ impl Access {
 
     /// The same request, for the user whom it names, such as with [`crate::named_user`]. If the name is not valid, or the
     /// sender may not act for that user, there is no caller any more.
-    pub async fn acting_for(self, named: Result<Option<UserName>, ServiceError>) -> Self {
+    pub async fn acting_for(mut self, named: Result<Option<UserName>, ServiceError>) -> Self {
         if matches!(named, Ok(None)) {
             return self;
         }
         let Ok(caller) = self.caller_for_statement() else {
             return self;
         };
-        let mut inner = Arc::unwrap_or_clone(self.inner);
+        let inner = Arc::make_mut(&mut self.inner);
         let caller = match named {
             Ok(user) => inner.front.auth.act_for(caller, user).await,
             Err(error) => Err(error),
@@ -75,27 +75,21 @@ impl Access {
             inner.sender = Ok(caller.identity().cloned());
         }
         inner.named = caller.map(|it| Some(it.user().clone()));
-        Self {
-            inner: Arc::new(inner),
-        }
+        self
     }
 
     /// The same request. It has no caller any more if it would run as a proxy or an administrator, although `foreign` has
     /// another user. Call this after [`Self::acting_for`].
-    pub fn refusing(self, foreign: &ForeignUsers) -> Self {
+    pub fn refusing(mut self, foreign: &ForeignUsers) -> Self {
         let auth = &self.inner.front.auth;
         let gateway = self
             .caller_for_statement()
             .ok()
             .filter(|it| auth.is_gateway_account(it));
-        let Some(Err(error)) = gateway.map(|it| foreign.check(&it)) else {
-            return self;
-        };
-        let mut inner = Arc::unwrap_or_clone(self.inner);
-        inner.named = Err(error);
-        Self {
-            inner: Arc::new(inner),
+        if let Some(Err(error)) = gateway.map(|it| foreign.check(&it)) {
+            Arc::make_mut(&mut self.inner).named = Err(error);
         }
+        self
     }
 
     /// Whether [`Self::acting_for`] has accepted a name.
@@ -234,6 +228,14 @@ impl Access {
         core.audit_refusal(self.identity(), *address, operation, error);
     }
 
+    /// Like [`Self::record_error`], and logs the internal cause of the error.
+    pub fn report_error(&self, error: &ServiceError) {
+        self.record_error(error);
+        if let Some(cause) = &error.cause {
+            tracing::error!(cause, "{} failed", self.inner.operation);
+        }
+    }
+
     /// Returns the gRPC status for a failed call to the admin port, and records the error as [`Self::record_error`] does.
     pub fn operator_status(&self, failure: Failure) -> Status {
         self.status(failure, for_operators)
@@ -249,10 +251,7 @@ impl Access {
         match failure {
             Failure::Status(status) => *status,
             Failure::Refused(error) => {
-                self.record_error(&error);
-                if let Some(cause) = &error.cause {
-                    tracing::error!(cause, "{} failed", self.inner.operation);
-                }
+                self.report_error(&error);
                 to_status(&error)
             }
         }

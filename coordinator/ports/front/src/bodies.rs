@@ -1,11 +1,11 @@
-//! Counts the bodies of gRPC requests and responses against the node's limits.
+//! Counts the bodies of requests and responses against the node's limits.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures::StreamExt as _;
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
-use libra_service::Held;
+use libra_service::{ErrorCode, Held, Holder, Limit, ServiceError};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -31,4 +31,28 @@ pub fn counted(body: Body, memory: Arc<Held>, access: Access) -> Body {
         Ok::<_, Status>(frame)
     });
     Body::new(StreamBody::new(frames))
+}
+
+/// Reads the whole body of an HTTP request. Its memory counts for `holder` until the result is dropped.
+///
+/// # Errors
+/// When the body is incomplete or has more than `limit` bytes, or its sender holds too much memory.
+pub async fn read_body(
+    body: axum::body::Body,
+    holder: Holder,
+    limit: usize,
+) -> Result<Bytes, ServiceError> {
+    let memory = holder.hold(Limit::RequestBytes, 0)?;
+    let (mut parts, mut bytes) = (body.into_data_stream(), BytesMut::new());
+    while let Some(part) = parts.next().await {
+        let incomplete = "the body ended before its length was reached";
+        let part = part.map_err(|_| ServiceError::new(ErrorCode::InvalidRequest, incomplete))?;
+        if bytes.len() + part.len() > limit {
+            let message = format!("the body has more than {limit} bytes (libra.limits.body-bytes)");
+            return Err(ServiceError::new(ErrorCode::BodyTooLarge, message));
+        }
+        memory.grow(part.len() as u64)?;
+        bytes.extend_from_slice(&part);
+    }
+    Ok(memory.until_dropped(bytes.freeze()))
 }

@@ -3,8 +3,8 @@
 
 use std::str::FromStr;
 
-use http::{HeaderMap, HeaderValue, Uri};
-use libra_proto::types::{InvalidId, UserName};
+use http::{HeaderMap, HeaderValue, Uri, header};
+use libra_proto::types::{InvalidId, PoolName, UserName};
 use libra_service::{Caller, ErrorCode, ServiceError, name_and_password};
 
 /// Selects the pool in which the client's statements run.
@@ -81,6 +81,39 @@ pub fn parse_header<T: FromStr<Err = InvalidId>>(
     let value = String::from_utf8_lossy(value.as_bytes());
     let parsed = value.parse().map(Some);
     parsed.map_err(|error: InvalidId| ServiceError::invalid(name, value, error.allowed))
+}
+
+/// Checks the size of all headers together.
+///
+/// # Errors
+/// When they have more than `max` bytes.
+pub fn check_header_size(headers: &HeaderMap, max: usize) -> Result<(), ServiceError> {
+    let bytes: usize = headers
+        .iter()
+        .map(|(n, v)| n.as_str().len() + v.len() + 4)
+        .sum();
+    if bytes > max {
+        let message = format!(
+            "the headers have {bytes} bytes, at most {max} are allowed (libra.limits.header-bytes)"
+        );
+        return Err(ServiceError::new(ErrorCode::HeadersTooLarge, message));
+    }
+    Ok(())
+}
+
+/// The pool that the client selects with the header [`POOL`].
+///
+/// # Errors
+/// When the name is not allowed.
+pub fn named_pool(headers: &HeaderMap) -> Result<Option<String>, ServiceError> {
+    Ok(parse_header::<PoolName>(headers, POOL)?.map(|it| it.to_string()))
+}
+
+/// The value of the header `Authorization`.
+pub fn authorization(headers: &HeaderMap) -> Option<&[u8]> {
+    headers
+        .get(header::AUTHORIZATION)
+        .map(HeaderValue::as_bytes)
 }
 
 fn query_of(uri: &Uri) -> form_urlencoded::Parse<'_> {
@@ -217,4 +250,9 @@ pub fn claimed_user(name: &str) -> UserName {
     let name: String = name.chars().take(128).collect();
     let name = name.replace(|c| !allowed(c), "_");
     name.parse().unwrap_or_else(|_| UserName::anonymous())
+}
+
+/// Like [`claimed_user`], for the name in a value of the header `Authorization`.
+pub fn login_name(authorization: &[u8]) -> Option<UserName> {
+    name_and_password(authorization).map(|(name, _)| claimed_user(&name))
 }

@@ -1,17 +1,17 @@
 //! Authentication, audit, limits, errors and TLS for all ports: REST with the console, the operators' API, Spark
 //! Connect and Flight SQL.
 //!
-//! For each request, a port passes the operation's name and the credentials to [`Front::access`]. This function
-//! returns an [`Access`], from which the port gets the [`Caller`](libra_service::Caller) for the service, or an error.
+//! For each request, a port passes the operation's name and the credentials to [`Front::access_for`]. This function
+//! returns an [`Access`], from which the port gets the [`Caller`] for the service, or an error.
 //! The port passes every error to this [`Access`], which counts how often limits were reached, and writes refusals to
 //! the audit log.
 //!
 //! - `access`: one request: its sender, how long the credential stays valid, and error responses.
-//! - `status`: errors as gRPC statuses. The HTTP statuses are in the table of [`ErrorCode`](libra_service::ErrorCode).
-//! - `header_checks`: size limit for the headers of gRPC calls. `pages`: protection against pages of other web sites.
+//! - `status`: errors as gRPC statuses. The HTTP statuses are in the table of [`ErrorCode`].
+//! - `pages`: protection against pages of other web sites.
 //! - `http_server`, `grpc_server`: the servers of the ports. They are not generic, so the compiler builds each of them
 //!   only once, here. `port_server`: starts and stops a server.
-//! - `headers`: Libra's request headers and user names. `bodies`: limits for bodies of gRPC calls.
+//! - `headers`: Libra's request headers and user names. `bodies`: limits for bodies.
 //! - `gateway_keys`: what Libra does with the settings of Kyuubi, HiveServer2, Spark's Thrift Server and Livy.
 //!
 //! **Invariant:** this crate depends on no port.
@@ -20,7 +20,6 @@ mod access;
 mod bodies;
 pub mod gateway_keys;
 mod grpc_server;
-mod header_checks;
 mod headers;
 mod http_server;
 mod pages;
@@ -30,23 +29,38 @@ pub mod tls;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
+use libra_proto::types::UserName;
 use prometheus::{IntCounterVec, Opts, Registry};
+use tokio::time::{Instant, sleep};
 
 pub use access::Access;
-pub use bodies::{counted, until_sent};
-pub use grpc_server::serve_grpc;
+pub use bodies::{counted, read_body, until_sent};
+pub use grpc_server::{grpc_routes, serve_grpc};
 pub use headers::{
-    DO_AS, ForeignUsers, POOL, SESSION, USER, check_query, claimed_user, named_user, parse_header,
-    parse_user, proxied_user, statement_tags, wants_reuse,
+    DO_AS, ForeignUsers, POOL, SESSION, USER, authorization, check_header_size, check_query,
+    claimed_user, login_name, named_pool, named_user, parse_header, parse_user, proxied_user,
+    statement_tags, wants_reuse,
 };
 pub use http_server::{HttpServerOptions, serve_http};
-pub use libra_service::name_and_password;
 pub use port_server::PortServer;
 pub use status::Failure;
 
-use libra_service::{AuthService, Core, Credentials, Limit, Purpose, ServiceError};
+use libra_service::{
+    AuthService, Caller, Core, Credentials, ErrorCode, Limit, Purpose, ServiceError,
+};
 use tls::Peer;
+
+/// How long a request waits for a leader if its client does not repeat it after an error, like those of Livy and Thrift.
+pub const LEADER_WAIT: Duration = Duration::from_secs(30);
+/// Pause between two attempts during that time.
+pub const RETRY_EVERY: Duration = Duration::from_millis(50);
+
+/// The same caller, who waits for a leader for [`LEADER_WAIT`] from now on.
+pub fn with_leader_wait(caller: Caller) -> Caller {
+    caller.with_leader_deadline(Instant::now() + LEADER_WAIT)
+}
 
 /// Authenticates the requests to all ports of this node. A handle, cheap to clone.
 #[derive(Clone)]
@@ -72,17 +86,6 @@ impl Front {
 
     /// Authenticates a request, and counts its connection for the sender. The audit log shows `operation`, for example
     /// `GET /api/v1/statements`.
-    pub async fn access(
-        &self,
-        operation: impl Into<String>,
-        peer: &Peer,
-        credentials: Credentials<'_>,
-    ) -> Access {
-        self.access_for(Purpose::Work, operation, peer, credentials)
-            .await
-    }
-
-    /// Like [`Self::access`], for a request that may be answered without a leader.
     pub async fn access_for(
         &self,
         purpose: Purpose,
@@ -97,6 +100,48 @@ impl Front {
             Ok(identity)
         });
         Access::new(self.clone(), operation.into(), peer.address, sender)
+    }
+
+    /// Authenticates the gRPC call of a database driver, for the user whom it names.
+    pub async fn driver_access(&self, request: &http::request::Parts) -> Access {
+        let (peer, headers, uri) = (Peer::of(request), &request.headers, &request.uri);
+        let credentials = Credentials {
+            authorization: authorization(headers),
+            certificate: peer.user(),
+            resource: None,
+        };
+        let access = self
+            .access_for(Purpose::Work, uri.path(), &peer, credentials)
+            .await;
+        let access = access.acting_for(named_user(headers, uri)).await;
+        access.refusing(&ForeignUsers::of(headers, uri))
+    }
+
+    /// Authenticates a request for the user `named`. That needs a leader, so this waits for one, for at most [`LEADER_WAIT`].
+    /// It can also wait for the identity provider, because a client takes a failed poll for a failed statement.
+    pub async fn access_with_retries(
+        &self,
+        operation: &str,
+        peer: &Peer,
+        credentials: Credentials<'_>,
+        named: Result<Option<UserName>, ServiceError>,
+        waits_for_provider: bool,
+    ) -> Access {
+        let until = Instant::now() + LEADER_WAIT;
+        loop {
+            let access = self
+                .access_for(Purpose::Work, operation, peer, credentials.clone())
+                .await;
+            let access = access.acting_for(named.clone()).await;
+            let is_outage = access.caller_for_statement().is_err_and(|it| {
+                it.code == ErrorCode::NoLeader
+                    || it.code == ErrorCode::NoIdentityProvider && waits_for_provider
+            });
+            if !is_outage || Instant::now() >= until {
+                return access;
+            }
+            sleep(RETRY_EVERY).await;
+        }
     }
 
     /// Returns the [`Access`] of a request whose credentials the port itself has rejected with `error`.

@@ -13,7 +13,6 @@ use libra_service::{BatchFilter, BatchSubmission, ErrorCode, ServiceError};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::Services;
 use crate::body::Body;
 use crate::call::Call;
 use crate::logs::{Logs, Page};
@@ -28,16 +27,10 @@ const SHOWN_LINES: i64 = 10;
 /// How long the answer to a deletion waits until the program has ended. A program gets 10 s to end by itself.
 const STOP_WAIT: Duration = Duration::from_secs(20);
 
-pub(crate) async fn create(
-    State(services): State<Services>,
-    call: Call,
-    Body(body): Body<NewBatch>,
-) -> Result<Response, Refusal> {
+pub(crate) async fn create(call: Call, Body(body): Body<NewBatch>) -> Result<Response, Refusal> {
     body.other.check(&[])?;
     let resources = body.resources;
-    let call = call
-        .for_proxy_user(&services, resources.proxy_user.as_deref())
-        .await?;
+    let call = call.for_proxy_user(resources.proxy_user.as_deref()).await?;
     let Some(file) = body.file.filter(|file| !file.is_empty()) else {
         let message = "Rejected, Reason: requirement failed: File is required.";
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
@@ -48,7 +41,7 @@ pub(crate) async fn create(
         class_name: body.class_name,
         args: args.iter().map(ToString::to_string).collect(),
         conf: resources.conf(call.caller.user().as_str(), meaning)?,
-        pool: Some(call.pool(&services, resources.queue.as_deref())),
+        pool: Some(call.pool(resources.queue.as_deref())),
         py_files: resources.py_files.unwrap_or_default(),
         jars: resources.jars.unwrap_or_default(),
         files: resources.files.unwrap_or_default(),
@@ -61,7 +54,8 @@ pub(crate) async fn create(
         request,
         ..BatchSubmission::default()
     };
-    let batch = services
+    let batch = call
+        .services
         .batches
         .submit_batch(&call.caller, submission)
         .await?
@@ -72,12 +66,9 @@ pub(crate) async fn create(
 }
 
 /// Lists the batches without their logs.
-pub(crate) async fn list(
-    State(services): State<Services>,
-    call: Call,
-    Query(window): Query<Window>,
-) -> Result<Json<Value>, Refusal> {
-    let recent = services
+pub(crate) async fn list(call: Call, Query(window): Query<Window>) -> Result<Json<Value>, Refusal> {
+    let recent = call
+        .services
         .batches
         .recent_batches(&call.caller, LISTED_AFTER_END)
         .await?;
@@ -91,15 +82,13 @@ pub(crate) async fn list(
 }
 
 pub(crate) async fn show(
-    State(services): State<Services>,
     State(logs): State<Logs>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&services, &call, &named).await?;
+    let batch = find(&call, &named).await?;
     let page = logs.page(
-        &services,
-        &call.caller,
+        &call,
         BatchId(batch.number()),
         None,
         SHOWN_LINES,
@@ -110,34 +99,22 @@ pub(crate) async fn show(
     Ok(Json(view(&batch, lines)))
 }
 
-pub(crate) async fn state(
-    State(services): State<Services>,
-    call: Call,
-    Path(named): Path<IdOrName>,
-) -> Result<Json<Value>, Refusal> {
-    let batch = find(&services, &call, &named).await?;
+pub(crate) async fn state(call: Call, Path(named): Path<IdOrName>) -> Result<Json<Value>, Refusal> {
+    let batch = find(&call, &named).await?;
     Ok(Json(
         json!({"id": batch.number(), "state": label(batch.state)}),
     ))
 }
 
 pub(crate) async fn log(
-    State(services): State<Services>,
     State(logs): State<Logs>,
     call: Call,
     Path(named): Path<IdOrName>,
     Query(wanted): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
-    let batch = find(&services, &call, &named).await?;
+    let batch = find(&call, &named).await?;
     let (from, size) = (wanted.start(), wanted.size());
-    let page = logs.page(
-        &services,
-        &call.caller,
-        BatchId(batch.number()),
-        from,
-        size,
-        end_of(&batch),
-    );
+    let page = logs.page(&call, BatchId(batch.number()), from, size, end_of(&batch));
     let page = match page.await {
         // Airflow fails a task whose log cannot be read or is deleted, even if its batch has succeeded.
         Err(error) if error.code.kind().status >= 500 || error.code == ErrorCode::ResultExpired => {
@@ -157,27 +134,30 @@ pub(crate) async fn log(
 /// Cancels a batch. Livy forgets a deleted batch, but Libra keeps the batch visible as `killed`. Otherwise Airflow
 /// could not submit the batch again.
 pub(crate) async fn delete(
-    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
-    let id = BatchId(find(&services, &call, &named).await?.number());
-    services.batches.cancel_batch(&call.caller, id).await?;
+    let id = BatchId(find(&call, &named).await?.number());
+    call.services.batches.cancel_batch(&call.caller, id).await?;
     // Waits for the program's end, so that the next run of the batch does not overlap with this run.
     let until = Instant::now() + STOP_WAIT;
-    let _ended = services.batches.batch(&call.caller, id, until).await;
+    let _ended = call.services.batches.batch(&call.caller, id, until).await;
     Ok(Json(json!({"msg": "deleted"})))
 }
 
-async fn find(services: &Services, call: &Call, named: &IdOrName) -> Result<Batch, ServiceError> {
+async fn find(call: &Call, named: &IdOrName) -> Result<Batch, ServiceError> {
     let caller = &call.caller;
     let unknown = || ServiceError::new(ErrorCode::BatchNotFound, named.not_found());
     let id = match named {
         IdOrName::Id(number) => Some(*number),
-        IdOrName::Name(name) => newest_with_name(services, call, name).await?,
+        IdOrName::Name(name) => newest_with_name(call, name).await?,
     };
     let id = BatchId(id.ok_or_else(unknown)?);
-    let found = services.batches.batch(caller, id, Instant::now()).await;
+    let found = call
+        .services
+        .batches
+        .batch(caller, id, Instant::now())
+        .await;
     found.map_err(|error| match error.code {
         ErrorCode::BatchNotFound => ServiceError {
             is_hidden: error.is_hidden,
@@ -189,18 +169,17 @@ async fn find(services: &Services, call: &Call, named: &IdOrName) -> Result<Batc
 
 /// The number of the caller's newest batch with this name. Without one, the batches of others count if the caller
 /// sees them.
-async fn newest_with_name(
-    services: &Services,
-    call: &Call,
-    name: &str,
-) -> Result<Option<u64>, ServiceError> {
+async fn newest_with_name(call: &Call, name: &str) -> Result<Option<u64>, ServiceError> {
     for user in [Some(call.caller.user().to_string()), None] {
         let filter = BatchFilter {
             user,
             name: Some(name.to_owned()),
             ..BatchFilter::default()
         };
-        let found = services.batches.batches(&call.caller, &filter, None, 1);
+        let found = call
+            .services
+            .batches
+            .batches(&call.caller, &filter, None, 1);
         if let Some(batch) = found.await?.batches.first() {
             return Ok(Some(batch.number()));
         }

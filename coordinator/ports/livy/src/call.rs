@@ -1,41 +1,34 @@
 //! Authentication, limits and audit of each request.
 
 use std::panic::AssertUnwindSafe;
-use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::{FromRequestParts, MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt as _;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Uri, header};
+use http::{Method, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, ForeignUsers, Front, POOL, check_query, claimed_user, name_and_password, named_user,
-    parse_header, proxied_user, statement_tags, wants_reuse,
+    Access, ForeignUsers, Front, authorization, check_header_size, check_query, login_name,
+    named_pool, named_user, proxied_user, statement_tags, wants_reuse, with_leader_wait,
 };
 use libra_proto::types::{BatchId, JobId};
-use libra_service::{
-    Caller, Created, Credentials, ErrorCode, Limit, PoolName, ServiceError, bearer_token,
-};
-use tokio::time::{Instant, sleep};
+use libra_service::{Caller, Created, Credentials, ErrorCode, Limit, ServiceError, bearer_token};
 
 use crate::Services;
 use crate::numbers::prefix_of;
 use crate::refusal::Refusal;
 
-/// How long a request waits for a leader of the cluster. An election takes less than a second, and Airflow fails its task
-/// at the first 503.
-const LEADER_WAIT: Duration = Duration::from_secs(30);
-/// Pause before a credential is checked again because no leader was known.
-const RETRY_EVERY: Duration = Duration::from_millis(50);
-
 /// An authenticated request.
-#[derive(Clone)]
+#[derive(Clone, FromRequestParts)]
+#[from_request(via(Extension))]
 pub(crate) struct Call {
+    pub(crate) services: Services,
     pub(crate) caller: Caller,
     /// The pool in the header `x-libra-pool`.
-    pub(crate) pool: Option<PoolName>,
+    pool: Option<String>,
     /// The tags in the header `x-libra-tags`.
     pub(crate) tags: Vec<String>,
     /// The header `x-libra-reuse`.
@@ -43,67 +36,32 @@ pub(crate) struct Call {
     foreign_users: ForeignUsers,
 }
 
-impl<S: Sync> FromRequestParts<S> for Call {
-    type Rejection = Refusal;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refusal> {
-        let call = parts.extensions.get::<Self>().cloned();
-        call.ok_or_else(|| ServiceError::internal("a request without a caller").into())
-    }
-}
-
 impl Call {
-    fn new(headers: &HeaderMap, uri: &Uri, caller: Caller) -> Result<Self, ServiceError> {
-        check_query(uri, &["from", "size", "order"])?;
-        let is_named = named_user(headers, uri)?.is_some();
-        let login = headers.get(header::AUTHORIZATION).filter(|_| !is_named);
-        let claimed = login.and_then(|it| name_and_password(it.as_bytes()));
-        Ok(Self {
-            caller: caller.with_unchecked_name(claimed.map(|(name, _)| claimed_user(&name))),
-            pool: parse_header(headers, POOL)?,
-            tags: statement_tags(headers),
-            reuse: wants_reuse(headers)?,
-            foreign_users: ForeignUsers::of(headers, uri),
-        })
-    }
-
-    /// Returns this call for the body's `proxyUser`.
+    /// Returns this call for the body's `proxyUser`, or for the owner of a session.
     ///
     /// # Errors
     /// When the caller may not act for that user, or the request names another user too.
-    pub(crate) async fn for_proxy_user(
-        self,
-        services: &Services,
-        name: Option<&str>,
-    ) -> Result<Self, ServiceError> {
+    pub(crate) async fn for_proxy_user(self, name: Option<&str>) -> Result<Self, ServiceError> {
         let user = name
             .map(|it| proxied_user(&self.caller, "proxyUser", it))
             .transpose()?;
-        let caller = services.auth.act_for(self.caller, user.flatten()).await?;
+        let caller = self
+            .services
+            .auth
+            .act_for(self.caller, user.flatten())
+            .await?;
         self.foreign_users.check(&caller)?;
         Ok(Self { caller, ..self })
     }
 
-    /// Returns this call for the owner of a session.
-    ///
-    /// # Errors
-    /// When the caller may not act for the owner, or the request names another user too.
-    pub(crate) async fn for_owner(
-        self,
-        services: &Services,
-        owner: &str,
-    ) -> Result<Self, ServiceError> {
-        self.for_proxy_user(services, Some(owner)).await
-    }
-
     /// The pool for a new session or batch: the pool in the header, or the pool that `queue` names. Other clusters have
     /// different queue names, so an unknown queue means the user's default pool.
-    pub(crate) fn pool(&self, services: &Services, queue: Option<&str>) -> String {
-        let is_pool = |name: &&str| services.pools.has_pool(name);
-        let named = self.pool.as_ref().map(ToString::to_string);
-        named
+    pub(crate) fn pool(&self, queue: Option<&str>) -> String {
+        let is_pool = |name: &&str| self.services.pools.has_pool(name);
+        self.pool
+            .clone()
             .or_else(|| queue.filter(is_pool).map(str::to_owned))
-            .unwrap_or_else(|| services.pools.default_pool(&self.caller))
+            .unwrap_or_else(|| self.services.pools.default_pool(&self.caller))
     }
 }
 
@@ -117,12 +75,12 @@ pub(crate) async fn around(
     let operation = format!("{} {}", request.method(), request.uri().path());
     let (parts, body) = request.into_parts();
     let request = Request::from_parts(parts.clone(), body);
-    let access = match check_head(&front, &services, &request) {
-        Ok(()) => authenticate(&front, operation, &parts).await,
-        Err(error) => {
-            let peer = parts.extensions.get::<Peer>();
-            front.no_access(operation, peer.and_then(|peer| peer.address), error)
-        }
+    let header_bytes = services.core.options().config.limits.header_bytes;
+    let checked =
+        check_header_size(&parts.headers, header_bytes).and_then(|()| front.check_page(&request));
+    let access = match checked {
+        Ok(()) => authenticate(&front, &operation, &parts).await,
+        Err(error) => front.no_access(operation, Peer::of(&parts).address, error),
     };
     let response = handle(&services, &access, request, next).await;
     let response = response.unwrap_or_else(|error| Refusal::from(error).into_response());
@@ -135,65 +93,31 @@ pub(crate) async fn around(
         response
     };
     if let Some(Refusal(error)) = response.extensions().get() {
-        access.record_error(error);
-        if let Some(cause) = &error.cause {
-            tracing::error!(cause, "a request of a Livy client failed");
-        }
+        access.report_error(error);
     }
     response
 }
 
-/// Refuses long headers, and requests that the page of another web site may have sent.
-fn check_head(front: &Front, services: &Services, request: &Request) -> Result<(), ServiceError> {
-    let max = services.core.options().config.limits.header_bytes;
-    let headers = request.headers().iter();
-    let bytes: usize = headers.map(|(n, v)| n.as_str().len() + v.len() + 4).sum();
-    if bytes > max {
-        let message = format!(
-            "the headers have {bytes} bytes, at most {max} are allowed (libra.limits.header-bytes)"
-        );
-        return Err(ServiceError::new(ErrorCode::HeadersTooLarge, message));
-    }
-    front.check_page(request)
-}
-
-/// Authenticates a request. Waits for a leader if none is known, because checking a token needs a leader. Also waits for the
-/// LDAP directory, because a client takes a failed poll for a failed job.
-async fn authenticate(front: &Front, operation: String, request: &Parts) -> Access {
-    let peer = request.extensions.get::<Peer>();
-    let peer = peer.cloned().unwrap_or_default();
-    let authorization = request.headers.get(header::AUTHORIZATION);
-    let authorization = authorization.map(HeaderValue::as_bytes);
+async fn authenticate(front: &Front, operation: &str, request: &Parts) -> Access {
+    let (peer, headers) = (Peer::of(request), &request.headers);
     // Browsers add a certificate or a password also to requests from pages of other web sites.
-    let is_from_page = request.headers.contains_key(header::ORIGIN);
-    let until = Instant::now() + LEADER_WAIT;
-    loop {
-        let credentials = Credentials {
-            authorization: authorization.filter(|it| !is_from_page || bearer_token(it).is_some()),
-            certificate: peer.user().filter(|_| !is_from_page),
-            resource: None,
-        };
-        let access = front.access(operation.as_str(), &peer, credentials).await;
-        let access = access
-            .acting_for(named_user(&request.headers, &request.uri))
-            .await;
-        let is_outage = access.caller_for_statement().is_err_and(|error| {
-            matches!(
-                error.code,
-                ErrorCode::NoLeader | ErrorCode::NoIdentityProvider
-            )
-        });
-        if !is_outage || Instant::now() >= until {
-            return access;
-        }
-        sleep(RETRY_EVERY).await;
-    }
+    let is_from_page = headers.contains_key(header::ORIGIN);
+    let credentials = Credentials {
+        authorization: authorization(headers)
+            .filter(|it| !is_from_page || bearer_token(it).is_some()),
+        certificate: peer.user().filter(|_| !is_from_page),
+        resource: None,
+    };
+    let named = named_user(headers, &request.uri);
+    front
+        .access_with_retries(operation, &peer, credentials, named, true)
+        .await
 }
 
 async fn handle(
     services: &Services,
     access: &Access,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Result<Response, ServiceError> {
     let statement = number_in_path(&request, "{statement}").map(JobId);
@@ -201,7 +125,7 @@ async fn handle(
         Some(_) => access.caller_for_statement()?,
         None => access.caller()?,
     };
-    let caller = caller.with_leader_deadline(Instant::now() + LEADER_WAIT);
+    let caller = with_leader_wait(caller);
     let batch = number_in_path(&request, "{batch}").map(|it| Created::Batch(BatchId(it)));
     let session = number_in_path(&request, "{session}").and_then(prefix_of);
     let caller = match batch.or(session.map(Created::LivySession)) {
@@ -212,8 +136,17 @@ async fn handle(
         .core
         .holder(caller.identity())
         .hold(Limit::Requests, 1)?;
-    let mut request = request;
-    let call = Call::new(request.headers(), request.uri(), caller)?;
+    let (headers, uri) = (request.headers(), request.uri());
+    check_query(uri, &["from", "size", "order"])?;
+    let login = authorization(headers).filter(|_| !access.has_named_user());
+    let call = Call {
+        services: services.clone(),
+        caller: caller.with_unchecked_name(login.and_then(login_name)),
+        pool: named_pool(headers)?,
+        tags: statement_tags(headers),
+        reuse: wants_reuse(headers)?,
+        foreign_users: ForeignUsers::of(headers, uri),
+    };
     // The user of a POST is known only when its body or its session is.
     if request.method() != Method::POST || statement.is_some() {
         call.foreign_users.check(&call.caller)?;

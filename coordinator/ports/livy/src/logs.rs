@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use libra_proto::types::BatchId;
-use libra_service::{Caller, ServiceError};
+use libra_service::ServiceError;
 use parking_lot::Mutex;
 
-use crate::Services;
+use crate::call::Call;
 use crate::lines::{LineIndex, range};
 
 /// Maximum number of batches whose lines are remembered.
@@ -34,14 +34,13 @@ impl Logs {
     /// the maximum page size. `last` is shown as the last line of the log.
     pub(crate) async fn page(
         &self,
-        services: &Services,
-        caller: &Caller,
+        call: &Call,
         batch: BatchId,
         from: Option<u64>,
         size: i64,
         last: Option<String>,
     ) -> Result<Page, ServiceError> {
-        let index = self.index(services, caller, batch).await?;
+        let index = self.index(call, batch).await?;
         let total = index.lines() + u64::from(last.is_some());
         let (from, end) = range(total, from, size);
         let has_last = from < end && end > index.lines();
@@ -49,9 +48,10 @@ impl Logs {
         let mut lines = Vec::new();
         if from < end {
             let (mut line, offset) = index.near(from);
-            let mut log = services
+            let mut log = call
+                .services
                 .batches
-                .batch_log(caller, batch, offset, false)
+                .batch_log(&call.caller, batch, offset, false)
                 .await?;
             let mut rest = Vec::new();
             while line < end {
@@ -81,17 +81,13 @@ impl Logs {
     }
 
     /// The index of the whole log, as far as it is written.
-    async fn index(
-        &self,
-        services: &Services,
-        caller: &Caller,
-        batch: BatchId,
-    ) -> Result<LineIndex, ServiceError> {
+    async fn index(&self, call: &Call, batch: BatchId) -> Result<LineIndex, ServiceError> {
         let known = self.0.lock().get(&batch).cloned();
         let mut index = known.unwrap_or_default();
-        let mut log = services
+        let mut log = call
+            .services
             .batches
-            .batch_log(caller, batch, index.bytes(), false)
+            .batch_log(&call.caller, batch, index.bytes(), false)
             .await?;
         while let Some(part) = log.next().await {
             index.add(&part?);

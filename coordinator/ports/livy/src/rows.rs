@@ -1,7 +1,7 @@
 //! Reads the rows of a result in Livy's form.
 
 use libra_proto::spark::DataType;
-use libra_service::{Caller, ServiceError, StatementSnapshot, unreadable};
+use libra_service::{ServiceError, StatementSnapshot, unreadable};
 use libra_storage::RenderOptions;
 use libra_storage::render;
 use prost::Message as _;
@@ -9,7 +9,8 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::{Services, schema};
+use crate::call::Call;
+use crate::schema;
 
 /// Livy's default, too.
 const MAX_ROWS: u64 = 1_000;
@@ -23,15 +24,18 @@ pub(crate) struct Table {
 
 /// Reads the first rows of a statement that has succeeded.
 pub(crate) async fn read(
-    services: &Services,
-    caller: &Caller,
+    call: &Call,
     statement: &StatementSnapshot,
 ) -> Result<Table, ServiceError> {
     let schema = statement.record.result.as_ref().map(|it| &it.schema);
     let schema = schema.map(|it| DataType::decode(it.as_slice()));
     let schema = schema.transpose().map_err(ServiceError::internal)?;
     let fields = render::fields(schema.unwrap_or_default());
-    let opened = services.results.open_result(caller, statement).await?;
+    let opened = call
+        .services
+        .results
+        .open_result(&call.caller, statement)
+        .await?;
     let options = RenderOptions {
         decimal_as_number: true,
         ..RenderOptions::default()

@@ -1,7 +1,7 @@
 //! `/sessions`: each Livy session is a session of its own in the registry.
 
 use axum::Json;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_front::gateway_keys::meaning_at_open;
@@ -14,7 +14,6 @@ use libra_service::{
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::Services;
 use crate::body::Body;
 use crate::call::Call;
 use crate::lines::range;
@@ -39,9 +38,10 @@ fn is_own(call: &Call, record: &SessionRecord) -> bool {
 }
 
 /// The Livy sessions that the caller may see, the oldest first. Closed sessions do not exist any more for Livy's clients.
-async fn visible(services: &Services, call: &Call) -> Result<Vec<SessionSnapshot>, ServiceError> {
+async fn visible(call: &Call) -> Result<Vec<SessionSnapshot>, ServiceError> {
     let all = SessionFilter::default();
-    let page = services
+    let page = call
+        .services
         .sessions
         .sessions(&call.caller, &all, None, usize::MAX);
     let mut sessions = page.await?.sessions;
@@ -54,15 +54,11 @@ async fn visible(services: &Services, call: &Call) -> Result<Vec<SessionSnapshot
 
 /// Finds a session. A name means the caller's newest session with this name. Without one, the sessions of others count if
 /// the caller sees them.
-pub(crate) async fn find(
-    services: &Services,
-    call: &Call,
-    named: &IdOrName,
-) -> Result<SessionSnapshot, ServiceError> {
+pub(crate) async fn find(call: &Call, named: &IdOrName) -> Result<SessionSnapshot, ServiceError> {
     match named {
-        IdOrName::Id(number) => with_number(services, call, *number).await,
+        IdOrName::Id(number) => with_number(call, *number).await,
         IdOrName::Name(name) => {
-            let sessions = visible(services, call).await?.into_iter();
+            let sessions = visible(call).await?.into_iter();
             let found =
                 sessions.filter(|it| livy_of(&it.record).is_some_and(|it| it.name == *name));
             // Of equal ones, this takes the last.
@@ -77,16 +73,13 @@ pub(crate) fn number(session: &SessionSnapshot) -> u64 {
     number_of(&session.record.session_id).unwrap_or_default()
 }
 
-async fn with_number(
-    services: &Services,
-    call: &Call,
-    number: u64,
-) -> Result<SessionSnapshot, ServiceError> {
+async fn with_number(call: &Call, number: u64) -> Result<SessionSnapshot, ServiceError> {
     let unknown = || unknown(&IdOrName::Id(number));
     // The id is the UUID followed by the user's name. So the session's id is the first id that sorts after the UUID.
     let before = prefix_of(number).ok_or_else(unknown)?;
     let all = SessionFilter::default();
-    let page = services
+    let page = call
+        .services
         .sessions
         .sessions(&call.caller, &all, Some(&before), 1);
     let found = page.await?.sessions.into_iter().next();
@@ -96,17 +89,13 @@ async fn with_number(
     found.ok_or_else(|| {
         ServiceError {
             // If the session belongs to another user, the audit log shows that somebody has tried to use it.
-            is_hidden: services.sessions.next_session_matches(&before, is_it),
+            is_hidden: call.services.sessions.next_session_matches(&before, is_it),
             ..unknown()
         }
     })
 }
 
-pub(crate) async fn create(
-    State(services): State<Services>,
-    call: Call,
-    Body(body): Body<NewSession>,
-) -> Result<Response, Refusal> {
+pub(crate) async fn create(call: Call, Body(body): Body<NewSession>) -> Result<Response, Refusal> {
     check(&body)?;
     let creator = call
         .caller
@@ -114,7 +103,7 @@ pub(crate) async fn create(
         .unwrap_or(call.caller.user())
         .to_string();
     let call = call
-        .for_proxy_user(&services, body.resources.proxy_user.as_deref())
+        .for_proxy_user(body.resources.proxy_user.as_deref())
         .await?;
     let conf = body
         .resources
@@ -122,9 +111,12 @@ pub(crate) async fn create(
     let number = new_number();
     let id = client_session_id(call.caller.user(), &uuid_of(number));
     let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
-    let pool = call.pool(&services, body.resources.queue.as_deref());
-    services.pools.check_pool(&call.caller, &pool)?;
-    let (conf, notes) = services.sessions.without_ignored(&call.caller, &pool, conf);
+    let pool = call.pool(body.resources.queue.as_deref());
+    call.services.pools.check_pool(&call.caller, &pool)?;
+    let (conf, notes) = call
+        .services
+        .sessions
+        .without_ignored(&call.caller, &pool, conf);
     let new = NewClientSession {
         spark_session_id: Uuid::new_v4().to_string(),
         pool,
@@ -136,7 +128,8 @@ pub(crate) async fn create(
         }),
         ..NewClientSession::default()
     };
-    match services
+    match call
+        .services
         .sessions
         .open_client_session(&call.caller, &id, new)
         .await
@@ -147,7 +140,7 @@ pub(crate) async fn create(
             if [ErrorCode::SessionStarting, ErrorCode::SessionFailed].contains(&error.code) => {}
         Err(error) => return Err(error.into()),
     }
-    let session = with_number(&services, &call, number).await?;
+    let session = with_number(&call, number).await?;
     let view = view(&session);
     let location = [(header::LOCATION, format!("/sessions/{number}"))];
     Ok((StatusCode::CREATED, location, Json(view)).into_response())
@@ -197,12 +190,8 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
 }
 
 /// Lists only the caller's own sessions, also for an administrator: sparkmagic's `%%cleanup` deletes all that it gets.
-pub(crate) async fn list(
-    State(services): State<Services>,
-    call: Call,
-    Query(window): Query<Window>,
-) -> Result<Json<Value>, Refusal> {
-    let mut sessions = visible(&services, &call).await?;
+pub(crate) async fn list(call: Call, Query(window): Query<Window>) -> Result<Json<Value>, Refusal> {
+    let mut sessions = visible(&call).await?;
     sessions.retain(|it| is_own(&call, &it.record));
     let (from, total) = (window.start().unwrap_or(0), sessions.len());
     let wanted = window.of(sessions, Window::DEFAULT_SIZE);
@@ -213,12 +202,11 @@ pub(crate) async fn list(
 }
 
 pub(crate) async fn log(
-    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
     Query(window): Query<Window>,
 ) -> Result<Json<Value>, Refusal> {
-    let session = find(&services, &call, &named).await?;
+    let session = find(&call, &named).await?;
     let lines = log_of(&session.record);
     let total = lines.len() as u64;
     let (from, end) = range(total, window.start(), window.size());
@@ -228,49 +216,37 @@ pub(crate) async fn log(
     Ok(Json(body))
 }
 
-pub(crate) async fn show(
-    State(services): State<Services>,
-    call: Call,
-    Path(named): Path<IdOrName>,
-) -> Result<Json<Value>, Refusal> {
-    let session = find(&services, &call, &named).await?;
+pub(crate) async fn show(call: Call, Path(named): Path<IdOrName>) -> Result<Json<Value>, Refusal> {
+    let session = find(&call, &named).await?;
     if let Ok(id) = session.record.session_id.parse()
         && is_own(&call, &session.record)
     {
-        services.sessions.touch_client_session(&id).await;
+        call.services.sessions.touch_client_session(&id).await;
     }
     Ok(Json(view(&session)))
 }
 
-pub(crate) async fn state(
-    State(services): State<Services>,
-    call: Call,
-    Path(named): Path<IdOrName>,
-) -> Result<Json<Value>, Refusal> {
-    let session = find(&services, &call, &named).await?;
+pub(crate) async fn state(call: Call, Path(named): Path<IdOrName>) -> Result<Json<Value>, Refusal> {
+    let session = find(&call, &named).await?;
     Ok(Json(
         json!({"id": number(&session), "state": label(session.state)}),
     ))
 }
 
-pub(crate) async fn close(
-    State(services): State<Services>,
-    call: Call,
-    Path(named): Path<IdOrName>,
-) -> Result<Json<Value>, Refusal> {
-    let session = find(&services, &call, &named).await?;
+pub(crate) async fn close(call: Call, Path(named): Path<IdOrName>) -> Result<Json<Value>, Refusal> {
+    let session = find(&call, &named).await?;
     let id = session.record.session_id.parse();
     let id = id.map_err(|_| unknown(&named))?;
     // An administrator can also close the session of a user for whom nobody may act any more.
     let call = match call
         .clone()
-        .for_owner(&services, &session.record.user)
+        .for_proxy_user(Some(&session.record.user))
         .await
     {
         Err(_) if call.caller.may_administer().is_ok() => call,
         for_owner => for_owner?,
     };
-    services
+    call.services
         .sessions
         .close_client_session(&call.caller, &id)
         .await?;

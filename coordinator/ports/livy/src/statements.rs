@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Statement, SubmitRequest};
@@ -22,7 +22,7 @@ use crate::call::Call;
 use crate::refusal::Refusal;
 use crate::request::{IdOrName, NewStatement, Window};
 use crate::rows::Table;
-use crate::{Services, rows, sessions};
+use crate::{rows, sessions};
 
 /// How long an answer waits for the end of its statement. dbt asks three times a second, so short statements would take
 /// longer without this wait.
@@ -34,7 +34,6 @@ const RETRY_EVERY: Duration = Duration::from_millis(200);
 const LISTED: usize = 100;
 
 pub(crate) async fn run(
-    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
     Body(body): Body<NewStatement>,
@@ -44,9 +43,9 @@ pub(crate) async fn run(
         let message = format!("sessions run SQL only, but the statement has the kind `{kind}`");
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
     }
-    let session = sessions::find(&services, &call, &named).await?;
+    let session = sessions::find(&call, &named).await?;
     let record = &session.record;
-    let call = call.for_owner(&services, &record.user).await?;
+    let call = call.for_proxy_user(Some(&record.user)).await?;
     if let Some((key, value)) = setting_of(&body.code)
         && meaning(key, value)? == Meaning::User
     {
@@ -54,12 +53,12 @@ pub(crate) async fn run(
     }
     let of_session = record.client.as_ref().map(|client| client.pool.as_str());
     // After a change of team, the session goes on in the new default pool.
-    let of_session = of_session.filter(|pool| services.pools.may_use_pool(&call.caller, pool));
+    let of_session = of_session.filter(|pool| call.services.pools.may_use_pool(&call.caller, pool));
     let submission = Submission {
         session: session_id(&record.session_id)?,
         request: SubmitRequest {
             code: body.code,
-            pool: Some(call.pool(&services, of_session)),
+            pool: Some(call.pool(of_session)),
             tags: call.tags.clone(),
             reuse: call.reuse,
             ..SubmitRequest::default()
@@ -70,7 +69,8 @@ pub(crate) async fn run(
         client: Some(Client::InOrder),
         trace_context: None,
     };
-    let statement = services
+    let statement = call
+        .services
         .statements
         .submit(&call.caller, submission)
         .await?
@@ -82,11 +82,12 @@ pub(crate) async fn run(
     } else {
         END_WAIT
     };
-    let waiting = services
+    let waiting = call
+        .services
         .statements
         .until_ended(job, None, Instant::now() + wait);
     let statement = waiting.await.unwrap_or(statement);
-    let view = match view(&services, &call, &statement).await {
+    let view = match view(&call, &statement).await {
         Ok(view) => view,
         Err(_) => View::new(&statement, "running"),
     };
@@ -101,18 +102,18 @@ pub(crate) async fn run(
 }
 
 pub(crate) async fn show(
-    State(services): State<Services>,
     call: Call,
     Path((named, statement)): Path<(IdOrName, u64)>,
 ) -> Result<Json<View>, Refusal> {
-    let job = find(&services, &call, &named, statement).await?.job();
+    let job = find(&call, &named, statement).await?.job();
     let until = Instant::now() + END_WAIT;
-    let waiting = services
+    let waiting = call
+        .services
         .statements
         .await_statement(&call.caller, job, None, until);
     let statement = waiting.await?;
     let until = Instant::now() + RESULT_WAIT;
-    Ok(Json(view_by(&services, &call, &statement, until).await?))
+    Ok(Json(view_by(&call, &statement, until).await?))
 }
 
 /// The order of a list: `desc`, or else the oldest first.
@@ -129,14 +130,13 @@ pub(crate) struct List {
 }
 
 pub(crate) async fn list(
-    State(services): State<Services>,
     call: Call,
     Path(named): Path<IdOrName>,
     Query(window): Query<Window>,
     Query(ListOrder { order }): Query<ListOrder>,
 ) -> Result<Json<List>, Refusal> {
-    let session = sessions::find(&services, &call, &named).await?;
-    let mut all = newest(&services, &call, session_id(&session.record.session_id)?).await?;
+    let session = sessions::find(&call, &named).await?;
+    let mut all = newest(&call, session_id(&session.record.session_id)?).await?;
     if !order.is_some_and(|it| it.trim().eq_ignore_ascii_case("desc")) {
         all.reverse();
     }
@@ -144,7 +144,7 @@ pub(crate) async fn list(
     let until = Instant::now() + RESULT_WAIT;
     let mut statements = Vec::new();
     for statement in window.of(all, i64::MAX) {
-        statements.push(match view_by(&services, &call, &statement, until).await {
+        statements.push(match view_by(&call, &statement, until).await {
             Ok(view) => view,
             Err(error) if error.code == ErrorCode::Forbidden => return Err(error.into()),
             // A result that has expired or is lost must not hide the other statements.
@@ -161,18 +161,15 @@ pub(crate) async fn list(
 }
 
 /// The statements that the list of a session has, the newest first.
-async fn newest(
-    services: &Services,
-    call: &Call,
-    session: SessionId,
-) -> Result<Vec<StatementSnapshot>, ServiceError> {
+async fn newest(call: &Call, session: SessionId) -> Result<Vec<StatementSnapshot>, ServiceError> {
     let filter = StatementFilter {
         session: Some(session),
         ..StatementFilter::default()
     };
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let page = services
+        let page = call
+            .services
             .statements
             .statements(&call.caller, &filter, after, LISTED)
             .await?;
@@ -192,13 +189,12 @@ async fn newest(
 /// Like [`view`], but tries again until `until` if no node with the result answers. That node may have just failed, and
 /// clients do not ask again after an error.
 async fn view_by(
-    services: &Services,
     call: &Call,
     statement: &StatementSnapshot,
     until: Instant,
 ) -> Result<View, ServiceError> {
     loop {
-        match view(services, call, statement).await {
+        match view(call, statement).await {
             Err(error) if error.code.kind().status == 503 && Instant::now() < until => {
                 sleep(RETRY_EVERY).await;
             }
@@ -208,12 +204,11 @@ async fn view_by(
 }
 
 pub(crate) async fn cancel(
-    State(services): State<Services>,
     call: Call,
     Path((named, statement)): Path<(IdOrName, u64)>,
 ) -> Result<Json<Value>, Refusal> {
-    let found = find(&services, &call, &named, statement).await?;
-    services
+    let found = find(&call, &named, statement).await?;
+    call.services
         .statements
         .cancel(&call.caller, found.job(), None)
         .await?;
@@ -227,7 +222,6 @@ fn session_id(id: &str) -> Result<SessionId, ServiceError> {
 
 /// Finds a statement that belongs to this Livy session.
 async fn find(
-    services: &Services,
     call: &Call,
     named: &IdOrName,
     statement: u64,
@@ -235,13 +229,14 @@ async fn find(
     let session = match named {
         // The statement can be read after its session has ended.
         IdOrName::Id(number) => *number,
-        IdOrName::Name(_) => sessions::number(&sessions::find(services, call, named).await?),
+        IdOrName::Name(_) => sessions::number(&sessions::find(call, named).await?),
     };
     let unknown = || {
         let message = format!("Statement '{statement}' not found in session '{session}'.");
         ServiceError::new(ErrorCode::StatementNotFound, message)
     };
-    let found = services
+    let found = call
+        .services
         .statements
         .statement(&call.caller, JobId(statement), None);
     let found = found.await.map_err(|error| match error.code {
@@ -258,15 +253,11 @@ async fn find(
     }
 }
 
-async fn view(
-    services: &Services,
-    call: &Call,
-    statement: &StatementSnapshot,
-) -> Result<View, ServiceError> {
+async fn view(call: &Call, statement: &StatementSnapshot) -> Result<View, ServiceError> {
     let record = &statement.record;
     let output = match record.state() {
         StatementState::Succeeded => {
-            let table = rows::read(services, &call.caller, statement).await?;
+            let table = rows::read(call, statement).await?;
             Output::Ok {
                 execution_count: record.job,
                 data: Data { table },

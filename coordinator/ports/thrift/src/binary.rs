@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 use tonic::transport::server::Connected as _;
 
-use crate::call::{Sender, Thrift, invalid_request, too_large};
+use crate::call::{Sender, Thrift, invalid_request};
 use crate::codec::{EXCEPTION, Fields, ParseError, frame, read_frame, read_login, read_message};
 use crate::hive::{Body, TApplicationException, TOpenSessionReq};
 use crate::methods::{answer, reply};
@@ -189,7 +189,10 @@ impl Transport {
                 }
                 Err(ParseError::Invalid(reason)) => return Err(invalid_request(reason).into()),
                 Err(ParseError::Incomplete) if self.input.len() > limit => {
-                    return Err(too_large(limit).into());
+                    let message = format!(
+                        "the request has more than {limit} bytes (after the login: libra.limits.body-bytes)"
+                    );
+                    return Err(ServiceError::new(ErrorCode::BodyTooLarge, message).into());
                 }
                 Err(ParseError::Incomplete) => {}
             }

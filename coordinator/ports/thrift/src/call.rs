@@ -2,25 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use libra_front::tls::Peer;
-use libra_front::{Access, ForeignUsers, Front, claimed_user, name_and_password};
+use libra_front::{Access, ForeignUsers, Front, login_name};
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::{JobId, UserName};
 use libra_service::{Caller, Credentials, ErrorCode, Held, Limit, ServiceError};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::Services;
 use crate::codec::Value;
 use crate::hive::{Handle, Request};
 use crate::pages::Readers;
-
-/// How long a call waits for a leader of the cluster. Clients do not repeat a call that has got an error.
-pub(crate) const LEADER_WAIT: Duration = Duration::from_secs(30);
-pub(crate) const RETRY_EVERY: Duration = Duration::from_millis(50);
 
 const LOGIN: &str = "login";
 
@@ -59,26 +53,13 @@ impl Sender {
 
     /// The user's name, if nobody checks it.
     pub(crate) fn claimed_user(&self) -> Option<UserName> {
-        Some(claimed_user(
-            &name_and_password(self.authorization.as_ref()?)?.0,
-        ))
+        login_name(self.authorization.as_ref()?)
     }
 }
 
 impl Thrift {
-    pub(crate) fn new(front: Front, services: Services) -> Self {
-        Self {
-            front,
-            services,
-            readers: Arc::default(),
-            sent_logs: Arc::default(),
-        }
-    }
-
-    /// Checks the sender's credential. That needs a leader, so this waits for one. It also waits for the LDAP directory,
-    /// because a client takes a failed poll for a failed statement.
+    /// Checks the sender's credential.
     pub(crate) async fn authenticate(&self, method: &str, sender: &Sender) -> Access {
-        let until = Instant::now() + LEADER_WAIT;
         let certificate = sender.peer.user();
         // Without a login, JDBC sends the name `anonymous`. It must not hide the client's certificate.
         let has_only_certificate =
@@ -93,26 +74,11 @@ impl Thrift {
             resource: None,
         };
         let is_new_client = method == LOGIN && sender.sessions.is_some();
-        loop {
-            let access = self
-                .front
-                .access(
-                    format!("Thrift/{method}"),
-                    &sender.peer,
-                    credentials.clone(),
-                )
-                .await;
-            let named = sender.named.clone().filter(|_| method != LOGIN);
-            let access = access.acting_for(named.transpose()).await;
-            if !access.caller_for_statement().is_err_and(|it| {
-                it.code == ErrorCode::NoLeader
-                    || it.code == ErrorCode::NoIdentityProvider && !is_new_client
-            }) || Instant::now() >= until
-            {
-                return access;
-            }
-            sleep(RETRY_EVERY).await;
-        }
+        let named = sender.named.clone().filter(|_| method != LOGIN).transpose();
+        let operation = format!("Thrift/{method}");
+        self.front
+            .access_with_retries(&operation, &sender.peer, credentials, named, !is_new_client)
+            .await
     }
 
     /// Checks that the sender may make any call at all. Transports do this before they read a large request.
@@ -212,11 +178,4 @@ pub(crate) fn invalid_request(reason: &str) -> ServiceError {
         ErrorCode::InvalidRequest,
         format!("the request is not valid: {reason}"),
     )
-}
-
-pub(crate) fn too_large(limit: usize) -> ServiceError {
-    let message = format!(
-        "the request has more than {limit} bytes (after the login: libra.limits.body-bytes)"
-    );
-    ServiceError::new(ErrorCode::BodyTooLarge, message)
 }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use libra_front::{LEADER_WAIT, RETRY_EVERY, with_leader_wait};
 use libra_proto::registry::Cursor;
 use libra_proto::types::JobId;
 use libra_service::{ErrorCode, ServiceError, StatementSnapshot};
@@ -12,7 +13,7 @@ use libra_storage::render;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::call::{Call, Failure, LEADER_WAIT, RETRY_EVERY, invalid_request};
+use crate::call::{Call, Failure, invalid_request};
 use crate::codec::Fields;
 use crate::columns;
 use crate::hive::{
@@ -91,12 +92,7 @@ async fn try_fetch(
     kept: &mut Option<Reader>,
 ) -> Result<Option<Fields>, Failure> {
     let services = call.services;
-    let caller = || {
-        session
-            .caller
-            .clone()
-            .with_leader_deadline(Instant::now() + LEADER_WAIT)
-    };
+    let caller = || with_leader_wait(session.caller.clone());
     // While the session stays with one binary connection, all its cursors have moved through this node.
     if call.sender.sessions.is_none() {
         services.core.catch_up(&caller()).await?;

@@ -5,13 +5,11 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
-use bytes::BytesMut;
-use futures::StreamExt as _;
 use libra_front::tls::Peer;
-use libra_front::{ForeignUsers, check_query, named_user};
-use libra_service::{ErrorCode, Limit, ServiceError};
+use libra_front::{ForeignUsers, authorization, check_query, named_user, read_body};
+use libra_service::{ErrorCode, ServiceError};
 
-use crate::call::{Sender, Thrift, invalid_request, too_large};
+use crate::call::{Sender, Thrift};
 use crate::methods::answer;
 
 pub(crate) fn router(thrift: Thrift) -> Router {
@@ -39,42 +37,27 @@ async fn respond(State(thrift): State<Thrift>, request: Request) -> Response {
 }
 
 async fn read_and_answer(thrift: &Thrift, request: Request) -> Result<Vec<u8>, ServiceError> {
+    let (parts, body) = request.into_parts();
+    let (headers, uri) = (&parts.headers, &parts.uri);
     // Browsers send this header with each POST. They would add the user's password or certificate for any web site.
-    if request.headers().contains_key(header::ORIGIN) {
+    if headers.contains_key(header::ORIGIN) {
         return Err(ServiceError::new(
             ErrorCode::Forbidden,
             "web pages may not use the Thrift port",
         ));
     }
     let sender = Sender {
-        peer: request
-            .extensions()
-            .get::<Peer>()
-            .cloned()
-            .unwrap_or_default(),
-        authorization: request
-            .headers()
-            .get(header::AUTHORIZATION)
-            .map(|it| it.as_bytes().to_vec()),
-        named: check_query(request.uri(), &[])
-            .and_then(|()| named_user(request.headers(), request.uri()))
+        peer: Peer::of(&parts),
+        authorization: authorization(headers).map(Vec::from),
+        named: check_query(uri, &[])
+            .and_then(|()| named_user(headers, uri))
             .transpose(),
-        foreign_users: ForeignUsers::of(request.headers(), request.uri()),
+        foreign_users: ForeignUsers::of(headers, uri),
         sessions: None,
     };
     let access = thrift.log_in(&sender).await?;
-    let memory = access.holder().hold(Limit::RequestBytes, 0)?;
     let limit = thrift.services.core.config().limits.body_bytes;
-    let (mut parts, mut message) = (request.into_body().into_data_stream(), BytesMut::new());
-    while let Some(part) = parts.next().await {
-        let part = part.map_err(|_| invalid_request("its body has ended early"))?;
-        if message.len() + part.len() > limit {
-            return Err(too_large(limit));
-        }
-        memory
-            .grow(part.len() as u64)
-            .inspect_err(|error| access.record_error(error))?;
-        message.extend_from_slice(&part);
-    }
-    answer(thrift, &sender, message.freeze()).await
+    let message = read_body(body, access.holder(), limit).await;
+    let message = message.inspect_err(|error| access.record_error(error))?;
+    answer(thrift, &sender, message).await
 }

@@ -67,7 +67,12 @@ pub fn start(
         stalled_reader: limits.stalled_reader,
         shutdown_grace: SHUTDOWN_GRACE,
     };
-    let thrift = Thrift::new(front, services);
+    let thrift = Thrift {
+        front,
+        services,
+        readers: Arc::default(),
+        sent_logs: Arc::default(),
+    };
     let (to_http, for_http) = mpsc::unbounded();
     let http = serve_http(
         for_http.boxed().into(),

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use libra_front::with_leader_wait;
 use libra_service::{ErrorCode, Limit, ServiceError};
-use tokio::time::Instant;
 
-use crate::call::{Call, Failure, LEADER_WAIT, Sender, Thrift, invalid_request};
+use crate::call::{Call, Failure, Sender, Thrift, invalid_request};
 use crate::codec::{CALL, EXCEPTION, Fields, Message, ParseError, REPLY, read_message};
 use crate::hive::{
     Body, ExceptionType, Response, TApplicationException, TGetInfoResp, TGetInfoValue,
@@ -96,7 +96,7 @@ async fn answer_parsed(
             thrift,
             services: &thrift.services,
             sender,
-            caller: caller.with_leader_deadline(Instant::now() + LEADER_WAIT),
+            caller: with_leader_wait(caller),
             sequence: message.sequence,
             request: message.body.field(Body::REQ),
             held: access.holder().hold(Limit::Requests, 1)?.into(),
@@ -108,10 +108,7 @@ async fn answer_parsed(
         if error.code == ErrorCode::Draining {
             return Err(ServiceError::clone(error));
         }
-        access.record_error(error);
-        if let Some(cause) = &error.cause {
-            tracing::error!(cause, "{name} of a Thrift client failed");
-        }
+        access.report_error(error);
     }
     Ok(reply(message, outcome))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use libra_api::SubmitRequest;
-use libra_front::proxied_user;
+use libra_front::{proxied_user, with_leader_wait};
 use libra_proto::registry::{SessionRecord, StatementSource, ThriftSession};
 use libra_proto::sql::{KEYWORDS, quoted};
 use libra_proto::types::{JobId, SessionId};
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::Services;
-use crate::call::{Call, Failure, LEADER_WAIT, Sender};
+use crate::call::{Call, Failure, Sender};
 use crate::codec::{Fields, Value, frame, kind};
 use crate::hive::{
     Handle, TGetInfoReq, TGetInfoResp, TGetInfoType, TGetInfoValue, THandleIdentifier,
@@ -240,7 +240,7 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Fields, Failure> {
         .open_thrift_session(&caller, handle, new)
         .await?;
 
-    let caller = caller.with_leader_deadline(Instant::now() + LEADER_WAIT);
+    let caller = with_leader_wait(caller);
     let session = Session::find(services, &caller, handle).await?;
     if let Err(failure) = use_schema(call, &session, &opening).await {
         services
@@ -358,9 +358,7 @@ pub(crate) fn close_abandoned(services: &Services, sender: &Sender) {
         tokio::spawn(async move {
             loop {
                 sleep(RECONNECT_TIME).await;
-                let caller = caller
-                    .clone()
-                    .with_leader_deadline(Instant::now() + LEADER_WAIT);
+                let caller = with_leader_wait(caller.clone());
                 match close_unless_it_writes(&services, &caller, handle, &connection).await {
                     Ok(false) => {}
                     Err(error) if error.code == ErrorCode::NoLeader => {}

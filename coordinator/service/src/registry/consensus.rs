@@ -44,7 +44,7 @@ impl Core {
 
     /// Returns the same caller with a new deadline, counted from now. For calls that had to wait for something else
     /// before they needed the leader.
-    pub(crate) fn with_new_deadline(&self, caller: &Caller) -> Caller {
+    pub fn with_new_deadline(&self, caller: &Caller) -> Caller {
         caller
             .clone()
             .with_leader_deadline(Instant::now() + self.options.leader_wait)

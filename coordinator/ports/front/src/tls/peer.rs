@@ -43,6 +43,11 @@ struct PeerCertificate {
 }
 
 impl Peer {
+    /// The client that has sent a request.
+    pub fn of(request: &http::request::Parts) -> Self {
+        request.extensions.get().cloned().unwrap_or_default()
+    }
+
     pub(super) fn new(
         address: SocketAddr,
         tls: Option<&Tls>,
