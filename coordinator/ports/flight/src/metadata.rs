@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
+use arrow_array::RecordBatch;
 use arrow_array::cast::AsArray as _;
-use arrow_array::{RecordBatch, StringArray};
 use arrow_flight::sql::{Command, CommandGetDbSchemas, CommandGetTables};
 use arrow_flight::{FlightDescriptor, FlightEndpoint, FlightInfo, Ticket};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use libra_api::SubmitRequest;
 use libra_front::Failure;
 use libra_proto::sql::quoted;
 use libra_service::ServiceError;
 use serde_json::Value;
+use tonic::Status;
 
 use super::call::Call;
 use super::messages::{Messages, batch_messages, schema_message};
-use super::prepared::Query;
-use super::status::unsupported;
 use super::{capabilities, table_schema};
 
 /// Number of schemas whose tables are listed at the same time.
@@ -39,17 +39,12 @@ impl Call {
         command: &Command,
         descriptor: FlightDescriptor,
     ) -> Result<FlightInfo, Failure> {
-        let endpoint = FlightEndpoint {
-            ticket: Some(Ticket::new(descriptor.cmd.clone())),
-            ..FlightEndpoint::default()
-        };
+        let endpoint = FlightEndpoint::new().with_ticket(Ticket::new(descriptor.cmd.clone()));
         Ok(FlightInfo {
             schema: schema_message(&*schema(command)?)?,
-            flight_descriptor: Some(descriptor),
-            endpoint: vec![endpoint],
-            total_records: -1,
-            total_bytes: -1,
-            ..FlightInfo::default()
+            ..FlightInfo::new()
+                .with_descriptor(descriptor)
+                .with_endpoint(endpoint)
         })
     }
 
@@ -122,7 +117,7 @@ impl Call {
             db_schema_filter_pattern: request.db_schema_filter_pattern.clone(),
         };
         let schemas = self.schemas(schemas).await?;
-        let (catalogs, names) = (text(&schemas, 0), text(&schemas, 1));
+        let [catalogs, names] = [0, 1].map(|it| schemas.column(it).as_string::<i32>());
         let schemas = catalogs.iter().flatten().zip(names.iter().flatten());
         let schemas = schemas.map(|(catalog, schema)| (catalog.to_owned(), schema.to_owned()));
         let pattern = request.table_name_filter_pattern.as_deref();
@@ -210,10 +205,10 @@ impl Call {
     }
 }
 
-fn described(sql: String) -> Query {
-    Query {
-        description: Some("Flight SQL: a client lists catalogs, schemas or tables"),
-        ..Query::new(sql)
+fn described(sql: String) -> SubmitRequest {
+    SubmitRequest {
+        description: Some("Flight SQL: a client lists catalogs, schemas or tables".to_owned()),
+        ..SubmitRequest::sql(sql)
     }
 }
 
@@ -229,10 +224,6 @@ fn spark_pattern(pattern: &str) -> String {
         }
     }
     spark
-}
-
-fn text(batch: &RecordBatch, column: usize) -> StringArray {
-    batch.column(column).as_string::<i32>().clone()
 }
 
 /// The columns of the list that a metadata request asks for.
@@ -271,7 +262,7 @@ pub(super) fn schema(command: &Command) -> Result<SchemaRef, Failure> {
         ])),
         other => {
             let message = format!("{} is not supported", other.type_url());
-            return Err(unsupported(&message).into());
+            return Err(Status::unimplemented(message).into());
         }
     })
 }

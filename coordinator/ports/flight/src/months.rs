@@ -25,8 +25,11 @@ pub(super) fn are_in(columns: &[Column]) -> bool {
 }
 
 /// Converts the schema message of a result, to match the rows from [`readable`].
-pub(super) fn readable_schema(message: &Bytes) -> Result<Bytes, ServiceError> {
-    let schema = try_schema_from_ipc_buffer(message).map_err(ServiceError::internal)?;
+pub(super) fn readable_schema(columns: &[Column], message: Bytes) -> Result<Bytes, ServiceError> {
+    if !are_in(columns) {
+        return Ok(message);
+    }
+    let schema = try_schema_from_ipc_buffer(&message).map_err(ServiceError::internal)?;
     schema_message(&with_days(&schema))
 }
 

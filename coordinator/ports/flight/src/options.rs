@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use libra_api::SubmitRequest;
 use libra_front::Failure;
 use prost::{Message, Oneof};
 
 use super::call::Call;
-use super::prepared::Query;
 use super::status::malformed;
 use libra_proto::sql::quoted;
 
@@ -39,22 +39,19 @@ enum Value {
 #[derive(Clone, PartialEq, Message)]
 struct SetResult {
     #[prost(btree_map = "string, message", tag = "1")]
-    errors: BTreeMap<String, SetError>,
+    errors: BTreeMap<String, Outcome>,
 }
 
+/// The error of an option, and the result of `CloseSession`.
 #[derive(Clone, PartialEq, Message)]
-struct SetError {
-    /// 2 = invalid value. 3 = the option cannot be set.
+struct Outcome {
     #[prost(int32, tag = "1")]
-    kind: i32,
+    code: i32,
 }
 
-#[derive(Clone, PartialEq, Message)]
-struct CloseResult {
-    /// 1 = closed.
-    #[prost(int32, tag = "1")]
-    status: i32,
-}
+const CLOSED: Outcome = Outcome { code: 1 };
+const INVALID_VALUE: Outcome = Outcome { code: 2 };
+const CANNOT_BE_SET: Outcome = Outcome { code: 3 };
 
 /// Sets options: `catalog`, `schema`, or keys of Spark's configuration.
 pub(super) async fn set(call: &Call, body: &Bytes) -> Result<Vec<u8>, Failure> {
@@ -72,17 +69,17 @@ pub(super) async fn set(call: &Call, body: &Bytes) -> Result<Vec<u8>, Failure> {
             ("catalog", Some(catalog)) => format!("SET CATALOG {}", text(&catalog)),
             ("schema", Some(schema)) => format!("USE SCHEMA {}", quoted(&schema)),
             ("catalog" | "schema", None) => {
-                result.errors.insert(name, SetError { kind: 2 });
+                result.errors.insert(name, INVALID_VALUE);
                 continue;
             }
             (key, Some(value)) => format!("SET {} = {}", quoted(key), quoted(&value)),
             (key, None) => format!("RESET {}", quoted(key)),
         };
-        match call.result(Query::new(sql)).await {
+        match call.result(SubmitRequest::sql(sql)).await {
             Ok(_) => {}
             // Spark refuses the option.
             Err(Failure::Status(_)) => {
-                result.errors.insert(name, SetError { kind: 3 });
+                result.errors.insert(name, CANNOT_BE_SET);
             }
             Err(refused) => return Err(refused),
         }
@@ -97,7 +94,8 @@ fn text(value: &str) -> String {
 
 /// Returns the session's current catalog and schema.
 pub(super) async fn get(call: &Call) -> Result<Vec<u8>, Failure> {
-    let query = Query::new("SELECT current_catalog() AS catalog, current_schema() AS schema");
+    let query =
+        SubmitRequest::sql("SELECT current_catalog() AS catalog, current_schema() AS schema");
     let rows = call.rows(query).await?;
     let values = rows.into_iter().flatten();
     let options = ["catalog", "schema"]
@@ -122,5 +120,5 @@ pub(super) async fn close(call: &Call) -> Result<Vec<u8>, Failure> {
         let caller = call.caller_now();
         call.services.sessions.close_session(&caller, &id).await?;
     }
-    Ok(CloseResult { status: 1 }.encode_to_vec())
+    Ok(CLOSED.encode_to_vec())
 }

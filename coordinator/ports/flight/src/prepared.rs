@@ -3,6 +3,7 @@
 use arrow_flight::sql::{ActionCreatePreparedStatementResult, Any, ProstMessageExt as _};
 use arrow_schema::{DataType, Field, Schema};
 use bytes::Bytes;
+use libra_api::SubmitRequest;
 use libra_proto::sql::{Kind, is_one_of, next_token};
 use prost::Message;
 use serde_json::Value;
@@ -13,30 +14,11 @@ use super::parameters::BoundParameters;
 /// In a statement that begins with `WITH` or `FROM`, the first of these words shows what the statement does.
 const VERBS: [&str; 5] = ["SELECT", "INSERT", "MERGE", "UPDATE", "DELETE"];
 
-/// A statement to run.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Query {
-    pub(super) sql: String,
-    /// A list with the value of each `?`, or an object with named parameters.
-    pub(super) parameters: Option<Value>,
-    /// Explanation for the history, if the client did not write this statement itself.
-    pub(super) description: Option<&'static str>,
-}
-
-impl Query {
-    pub(super) fn new(sql: impl Into<String>) -> Self {
-        Self {
-            sql: sql.into(),
-            ..Self::default()
-        }
-    }
-}
-
-impl From<Query> for Prepared {
-    fn from(query: Query) -> Self {
+impl From<SubmitRequest> for Prepared {
+    fn from(query: SubmitRequest) -> Self {
         Self {
             executions: query.parameters.iter().map(Value::to_string).collect(),
-            ..Self::new(query.sql)
+            ..Self::new(query.code)
         }
     }
 }
@@ -124,10 +106,10 @@ impl Prepared {
     }
 
     /// The queries to run, one after the other.
-    pub(super) fn queries(&self) -> Vec<Query> {
-        let query = |parameters| Query {
+    pub(super) fn queries(&self) -> Vec<SubmitRequest> {
+        let query = |parameters| SubmitRequest {
             parameters,
-            ..Query::new(self.sql.clone())
+            ..SubmitRequest::sql(self.sql.clone())
         };
         if !self.is_bound && self.executions.is_empty() {
             return vec![query(None)];
@@ -140,7 +122,7 @@ impl Prepared {
     }
 
     /// The query to run, for methods that allow only one.
-    pub(super) fn query(&self) -> Result<Query, Status> {
+    pub(super) fn query(&self) -> Result<SubmitRequest, Status> {
         let queries = self.queries();
         let [query] = queries.try_into().map_err(|queries: Vec<_>| {
             let rows = queries.len();
@@ -224,7 +206,7 @@ impl Prepared {
     }
 
     /// A cheap query with the same schema as this statement. `None` if the statement returns no rows.
-    pub(super) fn for_schema(&self) -> Option<Query> {
+    pub(super) fn for_schema(&self) -> Option<SubmitRequest> {
         let text = self.without_end();
         let sql = match self.output() {
             Output::Rows => format!("SELECT * FROM (\n{text}\n) LIMIT 0"),
@@ -240,10 +222,10 @@ impl Prepared {
         });
         let values: Vec<_> = values.collect();
         let bound = self.queries().pop().and_then(|query| query.parameters);
-        Some(Query {
-            sql,
+        Some(SubmitRequest {
             parameters: bound.or_else(|| (!values.is_empty()).then_some(Value::Array(values))),
-            description: Some("Flight SQL: the columns of a prepared statement"),
+            description: Some("Flight SQL: the columns of a prepared statement".to_owned()),
+            ..SubmitRequest::sql(sql)
         })
     }
 
@@ -279,7 +261,7 @@ mod tests {
 
     #[test]
     fn only_what_gives_rows_is_asked_for_its_schema() {
-        let schema_query = |sql: &str| Some(prepared(sql).for_schema()?.sql);
+        let schema_query = |sql: &str| Some(prepared(sql).for_schema()?.code);
         let query = |sql: &str| Some(format!("SELECT * FROM (\n{sql}\n) LIMIT 0"));
         for (sql, expected) in [
             ("-- all\nselect 1", query("-- all\nselect 1")),

@@ -2,7 +2,7 @@
 
 use arrow_flight::flight_service_server::FlightService;
 use arrow_flight::sql::{
-    ActionCancelQueryRequest, ActionClosePreparedStatementRequest,
+    ActionCancelQueryRequest, ActionCancelQueryResult, ActionClosePreparedStatementRequest,
     ActionCreatePreparedStatementRequest, Any, Command, DoPutPreparedStatementResult,
     DoPutUpdateResult, ProstMessageExt,
 };
@@ -14,6 +14,7 @@ use arrow_flight::{
 use arrow_schema::Schema;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
+use libra_api::SubmitRequest;
 use libra_front::Failure;
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
@@ -22,9 +23,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::call::Call;
 use super::messages::{Messages, schema_message};
-use super::prepared::{PrepareResult, Prepared, Query};
-use super::statements::{PollRequest, parse_ticket, schema_of};
-use super::status::{is_about_sql, malformed, unsupported};
+use super::prepared::{PrepareResult, Prepared};
+use super::statements::{POLL_WAIT, Until, parse_ticket, schema_of};
+use super::status::{is_about_sql, malformed};
 use super::{options, parameters};
 
 const NO_TRANSACTIONS: &str = "Spark has no transactions: each statement is committed by itself";
@@ -56,15 +57,15 @@ impl Call {
     async fn flight_info(&self, descriptor: FlightDescriptor) -> Result<FlightInfo, Failure> {
         let command = command(&descriptor.cmd)?;
         let is_prepared = matches!(command, Command::CommandPreparedStatementQuery(_));
-        match query_of(command)? {
-            Ok(query) => {
+        match query_of(&command)? {
+            Some(query) => {
                 // The driver needs no columns, because it has prepared the query.
                 let reads_at_once = self.cancels_only_reads
                     && is_prepared
                     && Prepared::from(query.clone()).returns_rows();
                 self.query(query, descriptor, reads_at_once).await
             }
-            Err(command) => {
+            None => {
                 // This request shows that the driver has just started: drivers do not send it when they reconnect.
                 if matches!(command, Command::CommandGetSqlInfo(_)) {
                     self.peer.note_greeting();
@@ -74,32 +75,34 @@ impl Call {
         }
     }
 
+    /// Submits a query or continues to wait for it, for at most [`POLL_WAIT`].
     async fn poll_info(&self, descriptor: FlightDescriptor) -> Result<PollInfo, Failure> {
-        let request = match query_of(command(&descriptor.cmd)?)? {
-            Ok(query) => {
-                self.refuse_expired()?;
-                PollRequest::New(query)
-            }
-            Err(Command::TicketStatementQuery(ticket)) => {
-                PollRequest::Submitted(parse_ticket(&ticket)?.0)
-            }
-            Err(command) => {
-                self.refuse_expired()?;
+        let command = command(&descriptor.cmd)?;
+        let statement = if let Command::TicketStatementQuery(ticket) = &command {
+            self.until_readable(parse_ticket(ticket)?.0, POLL_WAIT)
+                .await?
+        } else {
+            self.refuse_expired()?;
+            let Some(query) = query_of(&command)? else {
                 let info = self.metadata_info(&command, descriptor)?;
                 return Ok(PollInfo {
-                    info: Some(info),
                     progress: Some(1.0),
-                    ..PollInfo::default()
+                    ..PollInfo::new().with_info(info)
                 });
-            }
+            };
+            self.submit(query)
+                .await?
+                .wait(Until::Readable, POLL_WAIT)
+                .await?
         };
-        self.poll(request, descriptor).await
+        self.progress(statement, descriptor).await
     }
 
     async fn schema(&self, descriptor: &FlightDescriptor) -> Result<Bytes, Failure> {
-        match query_of(command(&descriptor.cmd)?)? {
-            Ok(query) => self.query_schema(&Prepared::from(query)).await,
-            Err(command) => Ok(schema_message(&*super::metadata::schema(&command)?)?),
+        let command = command(&descriptor.cmd)?;
+        match query_of(&command)? {
+            Some(query) => self.query_schema(&Prepared::from(query)).await,
+            None => Ok(schema_message(&*super::metadata::schema(&command)?)?),
         }
     }
 
@@ -147,7 +150,7 @@ impl Call {
         match command(&descriptor.cmd)? {
             Command::CommandStatementUpdate(update) => {
                 no_transaction(update.transaction_id.as_ref())?;
-                let record_count = self.update(Query::new(update.query)).await?;
+                let record_count = self.update(SubmitRequest::sql(update.query)).await?;
                 Ok(DoPutUpdateResult { record_count }.encode_to_vec())
             }
             Command::CommandPreparedStatementQuery(query) => {
@@ -171,9 +174,13 @@ impl Call {
                 }
                 Ok(DoPutUpdateResult { record_count }.encode_to_vec())
             }
-            Command::CommandStatementIngest(_) => Err(unsupported(NO_INGEST).into()),
-            Command::CommandStatementSubstraitPlan(_) => Err(unsupported(NO_SUBSTRAIT).into()),
-            other => Err(unsupported(&format!("{} cannot be put", other.type_url())).into()),
+            Command::CommandStatementIngest(_) => Err(Status::unimplemented(NO_INGEST).into()),
+            Command::CommandStatementSubstraitPlan(_) => {
+                Err(Status::unimplemented(NO_SUBSTRAIT).into())
+            }
+            other => {
+                Err(Status::unimplemented(format!("{} cannot be put", other.type_url())).into())
+            }
         }
     }
 
@@ -202,24 +209,19 @@ impl Call {
                 let request: ActionCancelQueryRequest = unpacked(body)?;
                 let info = FlightInfo::decode(request.info).map_err(malformed)?;
                 // Both actions use the same result codes.
-                let status = self.cancel(&info).await?;
-                let result = CancelFlightInfoResult::new(status).encode_to_vec();
-                let any = Any {
-                    type_url:
-                        "type.googleapis.com/arrow.flight.protocol.sql.ActionCancelQueryResult"
-                            .to_owned(),
-                    value: result.into(),
-                };
-                Ok(Some(any.encode_to_vec()))
+                let result = self.cancel(&info).await?.into();
+                Ok(Some(
+                    ActionCancelQueryResult { result }.as_any().encode_to_vec(),
+                ))
             }
             "SetSessionOptions" => options::set(self, body).await.map(Some),
             "GetSessionOptions" => options::get(self).await.map(Some),
             "CloseSession" => options::close(self).await.map(Some),
             "BeginTransaction" | "EndTransaction" | "BeginSavepoint" | "EndSavepoint" => {
-                Err(unsupported(NO_TRANSACTIONS).into())
+                Err(Status::unimplemented(NO_TRANSACTIONS).into())
             }
-            "CreatePreparedSubstraitPlan" => Err(unsupported(NO_SUBSTRAIT).into()),
-            other => Err(unsupported(&format!("there is no action `{other}`")).into()),
+            "CreatePreparedSubstraitPlan" => Err(Status::unimplemented(NO_SUBSTRAIT).into()),
+            other => Err(Status::unimplemented(format!("there is no action `{other}`")).into()),
         }
     }
 
@@ -237,28 +239,34 @@ impl Call {
             _ => CancelStatus::Cancelling,
         })
     }
+
+    fn respond<T>(&self, result: Result<T, Failure>) -> Result<Response<T>, Status> {
+        result
+            .map(Response::new)
+            .map_err(|failure| self.access.driver_status(failure))
+    }
 }
 
-/// Returns `Ok(query)` if the command runs a query, otherwise `Err(command)` with the same command. The outer error
-/// means that Libra cannot run the command.
-fn query_of(command: Command) -> Result<Result<Query, Command>, Status> {
+/// The query that a command runs. `None` for other commands, such as those for metadata.
+fn query_of(command: &Command) -> Result<Option<SubmitRequest>, Status> {
     match command {
         Command::CommandStatementQuery(query) => {
             no_transaction(query.transaction_id.as_ref())?;
-            Ok(Ok(Query::new(query.query)))
+            Ok(Some(SubmitRequest::sql(&query.query)))
         }
         Command::CommandPreparedStatementQuery(query) => {
-            let prepared = Prepared::read(&query.prepared_statement_handle)?;
-            prepared.query().map(Ok)
+            Prepared::read(&query.prepared_statement_handle)?
+                .query()
+                .map(Some)
         }
-        Command::CommandStatementSubstraitPlan(_) => Err(unsupported(NO_SUBSTRAIT)),
-        other => Ok(Err(other)),
+        Command::CommandStatementSubstraitPlan(_) => Err(Status::unimplemented(NO_SUBSTRAIT)),
+        _ => Ok(None),
     }
 }
 
 fn no_transaction(id: Option<&Bytes>) -> Result<(), Status> {
     match id {
-        Some(id) if !id.is_empty() => Err(unsupported(NO_TRANSACTIONS)),
+        Some(id) if !id.is_empty() => Err(Status::unimplemented(NO_TRANSACTIONS)),
         _ => Ok(()),
     }
 }
@@ -274,26 +282,34 @@ fn unpacked<T: ProstMessageExt>(encoded: &Bytes) -> Result<T, Status> {
     message.ok_or_else(|| malformed(()))
 }
 
+type Replies<T> = BoxStream<'static, Result<T, Status>>;
+
+fn replies<T: Send + 'static>(all: impl IntoIterator<Item = T>) -> Replies<T> {
+    Box::pin(stream::iter(all.into_iter().map(Ok).collect::<Vec<_>>()))
+}
+
 #[tonic::async_trait]
 impl FlightService for Call {
-    type HandshakeStream = BoxStream<'static, Result<HandshakeResponse, Status>>;
-    type ListFlightsStream = BoxStream<'static, Result<FlightInfo, Status>>;
+    type HandshakeStream = Replies<HandshakeResponse>;
+    type ListFlightsStream = Replies<FlightInfo>;
     type DoGetStream = Messages;
-    type DoPutStream = BoxStream<'static, Result<PutResult, Status>>;
-    type DoActionStream = BoxStream<'static, Result<ActionResult, Status>>;
-    type ListActionsStream = BoxStream<'static, Result<ActionType, Status>>;
-    type DoExchangeStream = BoxStream<'static, Result<FlightData, Status>>;
+    type DoPutStream = Replies<PutResult>;
+    type DoActionStream = Replies<ActionResult>;
+    type ListActionsStream = Replies<ActionType>;
+    type DoExchangeStream = Replies<FlightData>;
 
     async fn handshake(
         &self,
         request: Request<Streaming<HandshakeRequest>>,
     ) -> Result<Response<Self::HandshakeStream>, Status> {
         self.peer.note_greeting();
-        let credential = self.credential(request.metadata().as_ref());
-        let mut response = Response::new(Box::pin(stream::empty()) as Self::HandshakeStream);
-        let credential = credential.and_then(|it| it.to_str().ok()?.parse().ok());
-        if let Some(credential) = credential {
-            response.metadata_mut().insert("authorization", credential);
+
+        let mut response = Response::new(replies(None));
+        if let Some(credential) = self.credential(request.metadata().as_ref()) {
+            response
+                .metadata_mut()
+                .as_mut()
+                .insert("authorization", credential);
         }
         Ok(response)
     }
@@ -302,25 +318,23 @@ impl FlightService for Call {
         &self,
         _: Request<Criteria>,
     ) -> Result<Response<Self::ListFlightsStream>, Status> {
-        Err(unsupported("there is no list of flights: send a query"))
+        Err(Status::unimplemented(
+            "there is no list of flights: send a query",
+        ))
     }
 
     async fn get_flight_info(
         &self,
         request: Request<FlightDescriptor>,
     ) -> Result<Response<FlightInfo>, Status> {
-        let info = self.flight_info(request.into_inner()).await;
-        info.map(Response::new)
-            .map_err(|failure| self.access.driver_status(failure))
+        self.respond(self.flight_info(request.into_inner()).await)
     }
 
     async fn poll_flight_info(
         &self,
         request: Request<FlightDescriptor>,
     ) -> Result<Response<PollInfo>, Status> {
-        let info = self.poll_info(request.into_inner()).await;
-        info.map(Response::new)
-            .map_err(|failure| self.access.driver_status(failure))
+        self.respond(self.poll_info(request.into_inner()).await)
     }
 
     async fn get_schema(
@@ -328,18 +342,14 @@ impl FlightService for Call {
         request: Request<FlightDescriptor>,
     ) -> Result<Response<SchemaResult>, Status> {
         let schema = self.schema(request.get_ref()).await;
-        let schema = schema.map_err(|failure| self.access.driver_status(failure))?;
-        Ok(Response::new(SchemaResult { schema }))
+        self.respond(schema.map(|schema| SchemaResult { schema }))
     }
 
     async fn do_get(
         &self,
         request: Request<Ticket>,
     ) -> Result<Response<Self::DoGetStream>, Status> {
-        let messages = self.get(request.into_inner()).await;
-        messages
-            .map(Response::new)
-            .map_err(|failure| self.access.driver_status(failure))
+        self.respond(self.get(request.into_inner()).await)
     }
 
     async fn do_put(
@@ -347,10 +357,10 @@ impl FlightService for Call {
         request: Request<Streaming<FlightData>>,
     ) -> Result<Response<Self::DoPutStream>, Status> {
         let put = self.put(request.into_inner()).await;
-        let put = put.map_err(|failure| self.access.driver_status(failure))?;
-        let app_metadata = put.into();
-        let result = [Ok(PutResult { app_metadata })];
-        Ok(Response::new(Box::pin(stream::iter(result))))
+        let result = put.map(|it| PutResult {
+            app_metadata: it.into(),
+        });
+        self.respond(result.map(|it| replies(Some(it))))
     }
 
     async fn do_action(
@@ -358,28 +368,26 @@ impl FlightService for Call {
         request: Request<Action>,
     ) -> Result<Response<Self::DoActionStream>, Status> {
         let result = self.run_action(request.into_inner()).await;
-        let result = result.map_err(|failure| self.access.driver_status(failure))?;
-        let result = result.map(|body| Ok(ActionResult::new(body)));
-        Ok(Response::new(Box::pin(stream::iter(result))))
+        self.respond(result.map(|body| replies(body.map(ActionResult::new))))
     }
 
     async fn list_actions(
         &self,
         _: Request<Empty>,
     ) -> Result<Response<Self::ListActionsStream>, Status> {
-        let actions = ACTIONS.map(|(name, description)| {
-            Ok(ActionType {
-                r#type: name.to_owned(),
-                description: description.to_owned(),
-            })
+        let actions = ACTIONS.map(|(name, description)| ActionType {
+            r#type: name.to_owned(),
+            description: description.to_owned(),
         });
-        Ok(Response::new(Box::pin(stream::iter(actions))))
+        Ok(Response::new(replies(actions)))
     }
 
     async fn do_exchange(
         &self,
         _: Request<Streaming<FlightData>>,
     ) -> Result<Response<Self::DoExchangeStream>, Status> {
-        Err(unsupported("DoExchange is not part of Flight SQL"))
+        Err(Status::unimplemented(
+            "DoExchange is not part of Flight SQL",
+        ))
     }
 }

@@ -15,22 +15,20 @@ use libra_front::Failure;
 use libra_proto::registry::StatementSource;
 use libra_proto::types::{ErrorClass, JobId};
 use libra_service::{
-    Caller, Client, ErrorCode, OpenResult, ServiceError, StatementSnapshot, Submission,
-    already_read, unreadable,
+    Client, ErrorCode, OpenResult, ServiceError, StatementSnapshot, Submission, already_read,
+    unreadable,
 };
-use libra_storage::RenderOptions;
+use libra_storage::{Column, RenderOptions};
 use prost::Message as _;
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::call::Call;
-use super::messages::{Messages, schema_message};
-use super::prepared::Query;
+use super::messages::{Messages, schema_message, unframed};
 use super::{months, status};
-use crate::Services;
 
 /// How long one PollFlightInfo call waits for the statement.
-const POLL_WAIT: Duration = Duration::from_secs(5);
+pub(super) const POLL_WAIT: Duration = Duration::from_secs(5);
 /// Timeout of waits without a limit: one year, which is longer than any statement.
 const NO_TIMEOUT: Duration = Duration::from_secs(31_536_000);
 /// Page size, in rows, for results that Libra reads for its own use, such as lists of tables.
@@ -43,34 +41,32 @@ const SAME_CONNECTION: &str = "arrow-flight-reuse-connection://?";
 
 /// A statement whose client is waiting for the result. If the client disconnects while it is waiting, the statement is
 /// cancelled.
-struct AwaitedStatement {
-    services: Services,
-    caller: Caller,
+pub(super) struct AwaitedStatement {
+    call: Box<Call>,
     job: JobId,
     is_done: bool,
 }
 
-impl AwaitedStatement {
-    /// Waits until the statement has ended, but not longer than `wait`. Returns early if the node shuts down.
-    async fn ended(mut self, wait: Duration) -> Result<StatementSnapshot, ServiceError> {
-        let until = Instant::now() + wait;
-        let statement = self
-            .services
-            .statements
-            .until_ended(self.job, None, until)
-            .await?;
-        self.is_done = true;
-        Ok(statement)
-    }
+/// What a client waits for.
+#[derive(Clone, Copy)]
+pub(super) enum Until {
+    Ended,
+    /// The end, or the first rows of a result that is too large to be stored.
+    Readable,
+}
 
-    /// As [`Self::ended`], but also returns when the client can start to read a result that is too large to be stored.
-    async fn readable(mut self, wait: Duration) -> Result<StatementSnapshot, ServiceError> {
-        let until = Instant::now() + wait;
-        let statement = self
-            .services
-            .statements
-            .until_readable(self.job, until)
-            .await?;
+impl AwaitedStatement {
+    /// Waits at most for `limit`. Returns early if the node shuts down.
+    pub(super) async fn wait(
+        mut self,
+        until: Until,
+        limit: Duration,
+    ) -> Result<StatementSnapshot, ServiceError> {
+        let (statements, deadline) = (&self.call.services.statements, Instant::now() + limit);
+        let statement = match until {
+            Until::Ended => statements.until_ended(self.job, None, deadline).await?,
+            Until::Readable => statements.until_readable(self.job, deadline).await?,
+        };
         self.is_done = true;
         Ok(statement)
     }
@@ -81,9 +77,8 @@ impl Drop for AwaitedStatement {
         if self.is_done {
             return;
         }
-        let (services, job) = (self.services.clone(), self.job);
-        let until = Instant::now() + services.core.options().leader_wait;
-        let caller = self.caller.clone().with_leader_deadline(until);
+        let (services, caller, job) =
+            (self.call.services.clone(), self.call.caller_now(), self.job);
         tokio::spawn(async move {
             if let Err(error) = services.statements.cancel(&caller, job, None).await {
                 tracing::warn!(job_id = %job, %error, "the statement of a client that left was not cancelled");
@@ -94,17 +89,17 @@ impl Drop for AwaitedStatement {
 
 impl Call {
     /// Submits a query as a statement.
-    async fn submit(&self, query: Query) -> Result<AwaitedStatement, ServiceError> {
+    pub(super) async fn submit(
+        &self,
+        query: SubmitRequest,
+    ) -> Result<AwaitedStatement, ServiceError> {
         let submission = Submission {
             session: self.session().await?,
             request: SubmitRequest {
-                code: query.sql,
-                parameters: query.parameters,
                 pool: Some(self.pool.clone()),
                 tags: self.tags.clone(),
                 reuse: self.reuse,
-                description: query.description.map(str::to_owned),
-                ..SubmitRequest::default()
+                ..query
             },
             idempotency_key: String::new(),
             body_hash: Vec::new(),
@@ -112,15 +107,18 @@ impl Call {
             client: Some(Client::InOpenSession),
             trace_context: self.trace.clone(),
         };
-        let (services, caller) = (self.services.clone(), self.caller_now());
+        let call = Box::new(self.clone());
         // Submits the statement in a task of its own: if the client disconnects now, the task's result is dropped,
         // which cancels the statement.
         let task = tokio::spawn(async move {
-            let submitted = services.statements.submit(&caller, submission).await?;
+            let submitted = call
+                .services
+                .statements
+                .submit(&call.caller_now(), submission)
+                .await?;
             Ok(AwaitedStatement {
                 job: submitted.statement.job(),
-                services,
-                caller,
+                call,
                 is_done: false,
             })
         });
@@ -131,7 +129,7 @@ impl Call {
     /// the result, and the response has no columns. The client then waits for the result in the call that reads it.
     pub(super) async fn query(
         &self,
-        query: Query,
+        query: SubmitRequest,
         descriptor: FlightDescriptor,
         reads_at_once: bool,
     ) -> Result<FlightInfo, Failure> {
@@ -145,32 +143,36 @@ impl Call {
         self.info(&succeeded(statement)?, descriptor).await
     }
 
-    /// As [`AwaitedStatement::readable`], but submits the statement again if its Spark session was lost before Spark got
+    /// Waits until the result is readable. Submits the statement again if its Spark session was lost before Spark got
     /// the statement.
     async fn sent_and_readable(
         &self,
         submitted: AwaitedStatement,
         wait: Duration,
     ) -> Result<StatementSnapshot, ServiceError> {
-        let statement = submitted.readable(wait).await?;
+        let statement = submitted.wait(Until::Readable, wait).await?;
         if !was_never_sent(&statement) {
             return Ok(statement);
         }
         self.refuse_expired()?;
         let record = &statement.record;
-        let query = Query {
+        let query = SubmitRequest {
             parameters: serde_json::from_str(&record.parameters).ok(),
-            ..Query::new(record.code.clone())
+            ..SubmitRequest::sql(record.code.clone())
         };
-        self.submit(query).await?.readable(wait).await
+        self.submit(query).await?.wait(Until::Readable, wait).await
     }
 
     /// Runs a query, and opens its result.
-    pub(super) async fn result(&self, query: Query) -> Result<OpenResult, Failure> {
+    pub(super) async fn result(&self, query: SubmitRequest) -> Result<OpenResult, Failure> {
         let submitted = self.submit(query.clone()).await?;
-        let mut statement = submitted.ended(NO_TIMEOUT).await?;
+        let mut statement = submitted.wait(Until::Ended, NO_TIMEOUT).await?;
         if was_never_sent(&statement) {
-            statement = self.submit(query).await?.ended(NO_TIMEOUT).await?;
+            statement = self
+                .submit(query)
+                .await?
+                .wait(Until::Ended, NO_TIMEOUT)
+                .await?;
         }
         let statement = succeeded(statement)?;
         Ok(self
@@ -181,20 +183,19 @@ impl Call {
     }
 
     /// Runs a query, and returns its rows in the JSON format of REST.
-    pub(super) async fn rows(&self, query: Query) -> Result<Vec<Vec<serde_json::Value>>, Failure> {
+    pub(super) async fn rows(
+        &self,
+        query: SubmitRequest,
+    ) -> Result<Vec<Vec<serde_json::Value>>, Failure> {
         Ok(rows_of(&self.result(query).await?).await?)
     }
 
-    /// Submits a query or continues to wait for it, for at most [`POLL_WAIT`].
-    pub(super) async fn poll(
+    /// The response to a poll.
+    pub(super) async fn progress(
         &self,
-        request: PollRequest,
+        statement: StatementSnapshot,
         descriptor: FlightDescriptor,
     ) -> Result<PollInfo, Failure> {
-        let statement = match request {
-            PollRequest::New(query) => self.submit(query).await?.readable(POLL_WAIT).await?,
-            PollRequest::Submitted(job) => self.until_readable(job, POLL_WAIT).await?,
-        };
         let statement = succeeded(statement)?;
         let is_readable = statement.is_readable();
         let next = FlightDescriptor::new_cmd(ticket(statement.job(), None).ticket);
@@ -211,7 +212,7 @@ impl Call {
     }
 
     /// Waits until the caller can read the result of a statement, but not longer than `wait`.
-    async fn until_readable(
+    pub(super) async fn until_readable(
         &self,
         job: JobId,
         wait: Duration,
@@ -242,8 +243,7 @@ impl Call {
             return self.until_readable(job, NO_TIMEOUT).await;
         }
         let submitted = AwaitedStatement {
-            services: self.services.clone(),
-            caller,
+            call: Box::new(self.clone()),
             job,
             is_done: false,
         };
@@ -269,25 +269,22 @@ impl Call {
             // JDBC uses the first location. ADBC uses the open connection only if all other locations fail.
             addresses.insert(0, SAME_CONNECTION.to_owned());
         }
-        let endpoint = FlightEndpoint {
-            ticket: Some(ticket(job, None)),
-            location: addresses.into_iter().map(|uri| Location { uri }).collect(),
-            ..FlightEndpoint::default()
-        };
-        let mut info = FlightInfo {
-            flight_descriptor: Some(descriptor),
-            endpoint: vec![endpoint],
-            total_records: -1,
-            total_bytes: -1,
-            ordered: true,
-            app_metadata: job.to_string().into(),
-            ..FlightInfo::default()
-        };
+        let locations = addresses.into_iter().map(|uri| Location { uri }).collect();
+        let mut info = FlightInfo::new()
+            .with_descriptor(descriptor)
+            .with_endpoint(endpoint(job, None, locations))
+            .with_ordered(true)
+            .with_app_metadata(job.to_string());
         if !statement.has_ended() {
             if statement.is_readable() {
-                info.schema = self.schema_once(statement).await?;
+                let (columns, schema) = self
+                    .services
+                    .results
+                    .columns_once(&self.caller, statement)
+                    .await?;
+                info.schema = months::readable_schema(&columns, schema)?;
                 // This node forwards the rows, even if another node gets them from Spark.
-                info.endpoint = vec![endpoint_here(job)];
+                info.endpoint = vec![endpoint(job, None, Vec::new())];
             }
             return Ok(info);
         }
@@ -316,38 +313,49 @@ impl Call {
         &self,
         (job, part): (JobId, Option<Range<u64>>),
     ) -> Result<Messages, Failure> {
-        let caller = self.caller_now();
         // The state of an ended statement is final, so this node's data is enough, even if it is stale.
-        let here = caller.clone().with_stale_reads(true);
+        let here = self.caller_now().with_stale_reads(true);
         let statement = match self.services.statements.statement(&here, job, None).await {
             Ok(known) if known.has_ended() => known,
             _ => self.await_result(job).await?,
         };
-        // The statement was perhaps submitted again.
-        let job = statement.job();
-        if !statement.has_ended() && statement.is_readable() {
-            return self.read_once(&statement).await;
-        }
-        if !statement.has_ended() {
+        // The statement was perhaps submitted again, with another id.
+        let has_submitted = self.access.has_submitted(statement.job());
+        let (columns, messages) = if statement.has_ended() {
+            self.read_stored(&succeeded(statement)?, part).await?
+        } else if statement.is_readable() {
+            self.read_once(&statement).await?
+        } else {
             let message = "this node is shutting down: read the result from another one";
             return Err(ServiceError::new(ErrorCode::Draining, message).into());
+        };
+        let messages = self.access.stream_while_valid(has_submitted, messages);
+        if months::are_in(&columns) {
+            Ok(months::readable(messages).await?)
+        } else {
+            Ok(messages)
         }
-        let statement = succeeded(statement)?;
+    }
+
+    async fn read_stored(
+        &self,
+        statement: &StatementSnapshot,
+        part: Option<Range<u64>>,
+    ) -> Result<(Vec<Column>, Messages), Failure> {
+        let job = statement.job();
         let opened = self
             .services
             .results
-            .open_result(&caller, &statement)
+            .open_result(&self.caller, statement)
             .await?;
         let Some(reader) = opened.reader else {
-            let schema = schema_message(&Schema::empty())?;
-            let head = schema.slice(8..);
-            let message = FlightData::new().with_data_header(head);
-            return Ok(Box::pin(stream::iter([Ok(message)])));
+            let schema = unframed(&schema_message(&Schema::empty())?);
+            return Ok((Vec::new(), stream::iter([Ok(schema)]).boxed()));
         };
         if reader.is_truncated() {
             return Err(already_read(job).into());
         }
-        let has_months = months::are_in(reader.schema());
+        let columns = reader.schema().to_vec();
         let access = self.access.clone();
         let messages = reader
             .arrow_messages(part)
@@ -360,13 +368,7 @@ impl Call {
                     Err(access.driver_status(unreadable(job, error).into()))
                 }
             });
-        let access = &self.access;
-        let messages = access.stream_while_valid(access.has_submitted(job), messages);
-        if has_months {
-            Ok(months::readable(messages).await?)
-        } else {
-            Ok(messages)
-        }
+        Ok((columns, messages.boxed()))
     }
 }
 
@@ -388,12 +390,6 @@ fn succeeded(statement: StatementSnapshot) -> Result<StatementSnapshot, Status> 
     Ok(statement)
 }
 
-/// The subject of a PollFlightInfo call: a new query, or a statement that was submitted by an earlier call.
-pub(super) enum PollRequest {
-    New(Query),
-    Submitted(JobId),
-}
-
 /// The schema of a result, as an Arrow message.
 pub(super) async fn schema_of(opened: &OpenResult) -> Result<Bytes, ServiceError> {
     match &opened.reader {
@@ -401,11 +397,7 @@ pub(super) async fn schema_of(opened: &OpenResult) -> Result<Bytes, ServiceError
         Some(reader) => {
             let schema = reader.arrow_schema().await;
             let schema = schema.map_err(|error| unreadable(opened.job, error))?;
-            if months::are_in(reader.schema()) {
-                months::readable_schema(&schema)
-            } else {
-                Ok(schema)
-            }
+            months::readable_schema(reader.schema(), schema)
         }
     }
 }
@@ -433,26 +425,22 @@ pub(super) async fn rows_of(
 /// Creates an endpoint for each part of a large result. Each endpoint lists the nodes in a different order, to
 /// distribute the load.
 fn endpoints(job: JobId, parts: Vec<Range<u64>>, addresses: &[Location]) -> Vec<FlightEndpoint> {
-    let endpoint = |(n, rows)| {
+    let of_part = |(n, rows)| {
         let mut location = addresses.to_vec();
         // The first location is the client's open connection, and stays first.
         if let Some(nodes) = location.get_mut(1..).filter(|nodes| !nodes.is_empty()) {
             nodes.rotate_left(n % nodes.len());
         }
-        FlightEndpoint {
-            ticket: Some(ticket(job, Some(rows))),
-            location,
-            ..FlightEndpoint::default()
-        }
+        endpoint(job, Some(rows), location)
     };
-    parts.into_iter().enumerate().map(endpoint).collect()
+    parts.into_iter().enumerate().map(of_part).collect()
 }
 
-/// An endpoint without locations: the client reads from the connection that it already has.
-fn endpoint_here(job: JobId) -> FlightEndpoint {
+/// Without a location, the client reads from the connection that it already has.
+fn endpoint(job: JobId, rows: Option<Range<u64>>, location: Vec<Location>) -> FlightEndpoint {
     FlightEndpoint {
-        ticket: Some(ticket(job, None)),
-        ..FlightEndpoint::default()
+        location,
+        ..FlightEndpoint::new().with_ticket(ticket(job, rows))
     }
 }
 

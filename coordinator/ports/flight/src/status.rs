@@ -27,8 +27,7 @@ pub(super) fn failed(record: &StatementRecord) -> Status {
         ("jobId", format!("job-{}", record.job)),
     ];
     let metadata = metadata.map(|(name, value)| (name.to_owned(), value));
-    let mut details = ErrorDetails::new();
-    details.set_error_info(class, "org.apache.spark", HashMap::from(metadata));
+    let details = ErrorDetails::with_error_info(class, "org.apache.spark", HashMap::from(metadata));
     let message = record.written().appended_to(&error.full_message());
     Status::with_error_details(code, message, details)
 }
@@ -36,11 +35,6 @@ pub(super) fn failed(record: &StatementRecord) -> Status {
 /// Whether the error is a mistake in the statement's text, and not a failure while the statement ran.
 pub(super) fn is_about_sql(status: &Status) -> bool {
     matches!(status.code(), Code::InvalidArgument | Code::Unimplemented)
-}
-
-/// The error for features that Spark or Libra does not support.
-pub(super) fn unsupported(what: &str) -> Status {
-    Status::unimplemented(what)
 }
 
 /// The error for a request that is not a Flight SQL message.

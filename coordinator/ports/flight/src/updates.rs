@@ -1,16 +1,16 @@
 //! Statements that change data.
 
+use libra_api::SubmitRequest;
 use libra_front::Failure;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
 use super::call::Call;
-use super::prepared::Query;
 use super::statements::rows_of;
 
 impl Call {
     /// Runs a statement, and returns the number of changed rows. -1 if Spark does not report it.
-    pub(super) async fn update(&self, query: Query) -> Result<i64, Failure> {
+    pub(super) async fn update(&self, query: SubmitRequest) -> Result<i64, Failure> {
         let opened = self.result(query).await?;
         let Some(reader) = &opened.reader else {
             return Ok(-1);
@@ -26,7 +26,7 @@ impl Call {
     }
 
     /// Runs updates one after the other, and returns the total number of changed rows. Stops at the first error.
-    pub(super) async fn update_each(&self, queries: Vec<Query>) -> Result<i64, Failure> {
+    pub(super) async fn update_each(&self, queries: Vec<SubmitRequest>) -> Result<i64, Failure> {
         let count = queries.len();
         let mut changed = 0;
         for (n, query) in queries.into_iter().enumerate() {
