@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body_util::StreamBody;
@@ -28,11 +28,11 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic::body::Body;
 
-use super::frames::Messages;
+use super::frames::{Messages, body_of, one_message, with_prefix};
 use super::operations::{OperationStream, Operations, is_reattachable};
 use super::parked;
 use super::reads::copied_to;
-use super::request::{Defaults, EXECUTE_PLAN, Method, RequestIds, message, replace_user};
+use super::request::{Defaults, EXECUTE_PLAN, Method, RequestIds, replace_user};
 use super::status::{malformed, session_moves};
 use super::upstreams::{Upstream, Upstreams};
 use super::watched::reattach_response;
@@ -402,12 +402,8 @@ impl Connect {
         parts: Vec<Bytes>,
         pool: Option<&str>,
     ) -> Result<http::Response<Body>, Failure> {
-        let parts = message(parts).map_err(|error| Status::out_of_range(error.to_string()))?;
-        let request = || {
-            let frames = parts.clone().into_iter();
-            let frames = frames.map(|part| Ok::<_, Status>(Frame::data(part)));
-            call.request(Body::new(StreamBody::new(stream::iter(frames))), pool)
-        };
+        let parts = with_prefix(parts)?;
+        let request = || call.request(body_of(parts.clone(), None), pool);
         let client = &call.upstream.client;
         let response = match call.method {
             Method::ExecutePlan | Method::AnalyzePlan => {
@@ -441,41 +437,27 @@ impl Connect {
             let pushed = client.push(&state).await;
             pushed.map_err(|error| Status::unavailable(error.to_string()))?;
         }
-        let sent = Arc::clone(call);
-        let unread = (Some(first), rest, call.access.clone());
-        let pieces = stream::try_unfold(unread, move |(first, mut rest, access)| async move {
-            let next = match first {
-                Some(first) => Some(first),
-                None => {
-                    let next = rest.next().await;
-                    next.map_err(|failure| access.driver_status(failure))?
-                }
-            };
-            if !may_copy
-                && next
-                    .as_ref()
-                    .is_some_and(|piece| copied_to(piece).is_some())
-            {
-                let message = "a copy to a file system needs a call of its own";
-                return Err(Status::invalid_argument(message));
+        let unread = (Some(first), rest, Arc::clone(call));
+        let messages = stream::try_unfold(unread, move |(mut next, mut rest, call)| async move {
+            if next.is_none() {
+                next = rest
+                    .next()
+                    .await
+                    .map_err(|failure| call.access.driver_status(failure))?;
             }
-            Ok(next.map(|piece| (piece, (None, rest, access))))
-        });
-        let frames = pieces.flat_map(move |piece| {
-            let parts = piece.and_then(|piece| {
-                let parts = sent.with_spark_user(&piece, None)?;
-                message(parts).map_err(|error| Status::out_of_range(error.to_string()))
-            });
-            let frames = match parts {
-                Ok(parts) => parts
-                    .into_iter()
-                    .map(|part| Ok(Frame::data(part)))
-                    .collect(),
-                Err(status) => vec![Err(status)],
+            let Some(message) = next else {
+                return Ok(None);
             };
-            stream::iter(frames)
+            if !may_copy && copied_to(&message).is_some() {
+                return Err(Status::invalid_argument(
+                    "a copy to a file system needs a call of its own",
+                ));
+            }
+            let parts = with_prefix(call.with_spark_user(&message, None)?)?;
+            let frames = stream::iter(parts).map(Frame::data).map(Ok::<_, Status>);
+            Ok(Some((frames, (None, rest, call))))
         });
-        let request = call.request(Body::new(StreamBody::new(frames)), None);
+        let request = call.request(Body::new(StreamBody::new(messages.try_flatten())), None);
         let response = call.upstream.client.forward(request).await?;
         Ok(call.upstream.with_public_ids(response))
     }
@@ -669,20 +651,6 @@ fn repeatable(mut failure: Failure) -> Failure {
         error.outcome_unknown = false;
     }
     failure
-}
-
-/// A response with a single message.
-pub(super) fn one_message(bytes: Vec<u8>) -> http::Response<Body> {
-    let parts = message(vec![bytes.into()]).unwrap_or_default();
-    let parts = parts
-        .into_iter()
-        .map(|part| Ok::<_, Status>(Frame::data(part)));
-    let end = std::iter::once_with(|| Ok(Frame::trailers(super::watched::ok_trailers())));
-    let body = StreamBody::new(stream::iter(parts.chain(end).collect::<Vec<_>>()));
-    let mut response = http::Response::new(Body::new(body));
-    let grpc = HeaderValue::from_static("application/grpc");
-    response.headers_mut().insert(header::CONTENT_TYPE, grpc);
-    response
 }
 
 #[cfg(test)]

@@ -4,21 +4,18 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, StreamBody};
-use hyper::body::Frame;
+use http_body_util::BodyExt as _;
 use libra_proto::registry::Written;
 use parking_lot::Mutex;
-use prost::encoding::bytes::encode;
 use tonic::Status;
 use tonic::body::Body;
 use tonic_types::StatusExt as _;
 
-use super::wire::{Fields, only_bytes};
+use super::frames::{GRPC_STATUS, PREFIX_BYTES, body_of, with_prefix};
+use super::wire::{Fields, only_bytes, put_bytes};
 
 /// A client fetches the details at once, so the last errors are enough.
 const MAX_ERRORS: usize = 1_000;
-/// Number of bytes before a gRPC message: a flag for compression, and the message's length.
-const PREFIX_BYTES: usize = 5;
 
 // Field numbers in `FetchErrorDetailsRequest`, `FetchErrorDetailsResponse` and its `Error`.
 const ERROR_ID: u32 = 3;
@@ -49,7 +46,7 @@ impl ErrorDetails {
         let id = only_bytes(request, ERROR_ID);
         let is_requested = |it: &&(String, Written)| Some(it.0.as_bytes()) == id;
         let written = self.0.lock().iter().find(is_requested).map(|it| it.1);
-        let Some(written) = written.filter(|_| !response.headers().contains_key("grpc-status"))
+        let Some(written) = written.filter(|_| !response.headers().contains_key(GRPC_STATUS))
         else {
             return Ok(response);
         };
@@ -57,16 +54,17 @@ impl ErrorDetails {
         let whole = body.collect().await?;
         let trailers = whole.trailers().cloned().unwrap_or_default();
         let data = whole.to_bytes();
-        let data = with_written(&data, written).unwrap_or(data);
-        let frames = [Frame::data(data), Frame::trailers(trailers)];
-        let body = StreamBody::new(futures::stream::iter(frames.map(Ok::<_, Status>)));
-        Ok(http::Response::from_parts(parts, Body::new(body)))
+        let data = with_written(&data, written).unwrap_or_else(|| vec![data]);
+        Ok(http::Response::from_parts(
+            parts,
+            body_of(data, Some(trailers)),
+        ))
     }
 }
 
 /// Extends the message of the first error; the others are its causes. `None` if the response has no error, or is
 /// compressed.
-fn with_written(framed: &[u8], written: Written) -> Option<Bytes> {
+fn with_written(framed: &[u8], written: Written) -> Option<Vec<Bytes>> {
     let response = framed.strip_prefix(&[0])?.get(PREFIX_BYTES - 1..)?;
     let first = Fields::of(response)
         .flatten()
@@ -74,10 +72,9 @@ fn with_written(framed: &[u8], written: Written) -> Option<Bytes> {
     let mut error = first.value.bytes()?.to_vec();
     let message = written.appended_to(str::from_utf8(only_bytes(&error, MESSAGE)?).ok()?);
     // Of two values of a field, the last one counts.
-    encode(MESSAGE, &message.into_bytes(), &mut error);
+    put_bytes(&mut error, MESSAGE, message.as_bytes());
     let mut changed = response[..first.range.start].to_vec();
-    encode(ERRORS, &error, &mut changed);
+    put_bytes(&mut changed, ERRORS, &error);
     changed.extend_from_slice(&response[first.range.end..]);
-    let length = u32::try_from(changed.len()).ok()?.to_be_bytes();
-    Some([&[0], &length[..], &changed].concat().into())
+    with_prefix(vec![changed.into()]).ok()
 }

@@ -20,7 +20,8 @@ use tokio::time::{sleep, timeout};
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::call::{Call, Connect, one_message};
+use super::call::{Call, Connect};
+use super::frames::one_message;
 use super::operations::{
     OperationId, OperationStream, SentBeforeCommit, has_succeeded, is_reattachable, note_changes,
     starts_stream,
@@ -29,7 +30,7 @@ use super::plan::{Execution, Kind};
 use super::status::{self, malformed};
 use super::upstreams::Upstream;
 use super::watched::{
-    EarlyEnd, HoldBack, Listener, StreamEvent, WatchedBody, read_to_end, reattach_response,
+    HoldBack, Listener, StreamEvent, WatchedBody, read_to_end, reattach_response,
 };
 use crate::Services;
 
@@ -385,10 +386,9 @@ impl Connect {
         let has_submitted = access.has_submitted(stream.job());
         let early_end = async move {
             tokio::select! {
-                () = services.core.drained(), if reattachable => EarlyEnd::Reattach,
-                error = access.until_invalid(has_submitted) => {
-                    EarlyEnd::Refused(Box::new(Status::unauthenticated(error.message)))
-                }
+                // The client reattaches at another node.
+                () = services.core.drained(), if reattachable => Status::ok(""),
+                error = access.until_invalid(has_submitted) => Status::unauthenticated(error.message),
             }
         };
         let query = call.query.clone();

@@ -1,11 +1,13 @@
-//! Splits the body of a gRPC request or response into messages.
+//! Splits the body of a gRPC request or response into messages, and makes bodies of messages.
 
 use std::io::Read as _;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use flate2::read::GzDecoder;
+use futures::stream;
 use http::{HeaderMap, HeaderValue};
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, StreamBody};
+use hyper::body::Frame;
 use libra_front::Failure;
 use libra_service::{Held, Holder, Limit};
 use tonic::Status;
@@ -18,11 +20,12 @@ const MAX_DECOMPRESSED_BYTES: usize = 128 << 20;
 /// Longer messages are decompressed on a blocking thread.
 const MAX_INLINE_BYTES: usize = 16 << 10;
 /// Number of bytes before each message: a flag, and the message's length.
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 /// A message is decompressed in parts of this size. After each part, its memory is counted.
 const UNZIPPED_PART_BYTES: u64 = 1 << 20;
 /// The supported compressions.
 const ENCODINGS: &str = "identity,gzip";
+pub(super) const GRPC_STATUS: &str = "grpc-status";
 
 pub(super) struct Messages {
     body: Body,
@@ -145,6 +148,48 @@ fn too_long(found: &str, max: usize) -> Status {
     ))
 }
 
+/// Makes an uncompressed gRPC message: a prefix with the length of `parts`, then `parts`.
+pub(super) fn with_prefix(mut parts: Vec<Bytes>) -> Result<Vec<Bytes>, Status> {
+    let length = u32::try_from(parts.iter().map(Bytes::len).sum::<usize>());
+    let length = length.map_err(|_| Status::out_of_range("the message has more than 4 GiB"))?;
+    let [a, b, c, d] = length.to_be_bytes();
+    parts.insert(0, vec![0, a, b, c, d].into());
+    Ok(parts)
+}
+
+/// A body of these parts. Only responses have trailers.
+pub(super) fn body_of(parts: Vec<Bytes>, trailers: Option<HeaderMap>) -> Body {
+    let frames = parts
+        .into_iter()
+        .map(Frame::data)
+        .chain(trailers.map(Frame::trailers));
+    Body::new(StreamBody::new(stream::iter(frames.map(Ok::<_, Status>))))
+}
+
+/// The trailers that end a response with this status.
+pub(super) fn trailers_of(status: &Status) -> HeaderMap {
+    let mut trailers = HeaderMap::new();
+    if status.add_header(&mut trailers).is_err() {
+        trailers.insert(GRPC_STATUS, HeaderValue::from_static("14"));
+    }
+    trailers
+}
+
+pub(super) fn response_of(body: Body) -> http::Response<Body> {
+    let mut response = http::Response::new(body);
+    let grpc = HeaderValue::from_static("application/grpc");
+    response
+        .headers_mut()
+        .insert(http::header::CONTENT_TYPE, grpc);
+    response
+}
+
+/// A response with a single message.
+pub(super) fn one_message(message: Vec<u8>) -> http::Response<Body> {
+    let parts = with_prefix(vec![message.into()]).unwrap_or_default();
+    response_of(body_of(parts, Some(trailers_of(&Status::ok("")))))
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
@@ -212,5 +257,18 @@ mod tests {
         );
         let error = refusal(request("gzip", &[(1, b"no gzip".to_vec())])).await;
         assert_eq!(error.code(), Code::InvalidArgument);
+    }
+
+    #[test]
+    fn the_length_comes_before_the_parts() {
+        let parts = vec![Bytes::from(vec![7; 300]), Bytes::from_static(b"ab")];
+        let all = with_prefix(parts).unwrap().concat();
+        assert_eq!(all[..6], [0, 0, 0, 1, 46, 7]);
+        assert_eq!(all.len(), 5 + 302);
+        let part = Bytes::from(vec![0; 1 << 20]);
+        assert_eq!(
+            with_prefix(vec![part; 1 << 12]).unwrap_err().code(),
+            Code::OutOfRange
+        );
     }
 }

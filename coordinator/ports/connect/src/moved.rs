@@ -3,14 +3,11 @@
 //! Clients accept only responses with the ids of their first Spark session. All ids are UUIDs, so they have the same length
 //! and can be replaced in place.
 
-use std::collections::VecDeque;
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
-
-use bytes::{Bytes, BytesMut};
-use hyper::body::{Body as HttpBody, Frame};
+use bytes::BytesMut;
+use futures::{StreamExt as _, stream};
+use http_body_util::{BodyStream, StreamBody};
+use hyper::body::{Body as _, Frame};
 use memchr::memmem::Finder;
-use tonic::Status;
 use tonic::body::Body;
 
 /// An id in Spark's responses, and the id that the client knows instead.
@@ -48,91 +45,43 @@ impl ReplacedId {
     }
 }
 
-/// The body of a response with the ids that the client knows.
-pub(super) struct RenamedBody {
-    body: Body,
-    ids: Vec<ReplacedId>,
-    /// The last bytes of the previous frame, if they may be the beginning of an id.
-    rest: BytesMut,
-    ready: VecDeque<Frame<Bytes>>,
-    has_ended: bool,
-}
-
-impl RenamedBody {
-    pub(super) fn new(body: Body, ids: Vec<ReplacedId>) -> Self {
-        Self {
-            body,
-            ids,
-            rest: BytesMut::new(),
-            ready: VecDeque::new(),
-            has_ended: false,
-        }
+/// Returns the body of a response with the ids that the client knows.
+pub(super) fn with_replaced_ids(body: Body, ids: Vec<ReplacedId>) -> Body {
+    // Spark sends most errors as headers without a body. Clients see such an error only if the headers end the stream.
+    if ids.is_empty() || body.is_end_stream() {
+        return body;
     }
-
-    fn add(&mut self, data: &[u8]) {
-        self.rest.extend_from_slice(data);
-        for id in &self.ids {
-            id.replace(&mut self.rest);
-        }
-        let begun = self.ids.iter().map(|id| id.begun(&self.rest)).max();
-        let whole = self.rest.len() - begun.unwrap_or(0);
-        if whole > 0 {
-            let data = self.rest.split_to(whole).freeze();
-            self.ready.push_back(Frame::data(data));
-        }
-    }
-
-    /// Passes on the bytes that were held back. The body has ended, so they cannot be the beginning of an id.
-    fn flush(&mut self) {
-        if !self.rest.is_empty() {
-            self.ready
-                .push_back(Frame::data(self.rest.split().freeze()));
-        }
-    }
-}
-
-impl HttpBody for RenamedBody {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        loop {
-            if let Some(frame) = self.ready.pop_front() {
-                return Poll::Ready(Some(Ok(frame)));
-            }
-            if self.has_ended {
-                return Poll::Ready(None);
-            }
-            match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                Some(Ok(frame)) => match frame.into_data() {
-                    Ok(data) => self.add(&data),
-                    Err(trailers) => {
-                        self.flush();
-                        self.ready.push_back(trailers);
-                    }
-                },
-                Some(Err(error)) => return Poll::Ready(Some(Err(error))),
-                None => {
-                    self.has_ended = true;
-                    self.flush();
+    // The last bytes of the previous frame, if they may be the beginning of an id.
+    let mut rest = BytesMut::new();
+    let frames = BodyStream::new(body).map(Some).chain(stream::iter([None]));
+    let frames = frames.flat_map(move |frame| {
+        let (held_back, end) = match frame {
+            Some(Ok(frame)) if frame.is_data() => {
+                rest.extend_from_slice(&frame.into_data().unwrap_or_default());
+                for id in &ids {
+                    id.replace(&mut rest);
                 }
+                (
+                    ids.iter().map(|id| id.begun(&rest)).max().unwrap_or(0),
+                    None,
+                )
             }
-        }
-    }
-
-    /// Spark sends most errors as headers without a body. Clients see such an error only if the headers end the stream.
-    fn is_end_stream(&self) -> bool {
-        self.ready.is_empty() && self.rest.is_empty() && self.body.is_end_stream()
-    }
+            Some(Err(error)) => (rest.len(), Some(Err(error))),
+            // The data has ended, so no id can follow.
+            end => (0, end),
+        };
+        let data = rest.split_to(rest.len() - held_back).freeze();
+        let data = (!data.is_empty()).then(|| Ok(Frame::data(data)));
+        stream::iter(data.into_iter().chain(end))
+    });
+    Body::new(StreamBody::new(frames))
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::stream;
-    use http_body_util::{BodyExt as _, StreamBody};
+    use bytes::Bytes;
+    use http_body_util::BodyExt as _;
+    use tonic::Status;
 
     use super::*;
 
@@ -146,7 +95,7 @@ mod tests {
             let parts = parts.map(|part| Ok::<_, Status>(Frame::data(part)));
             let body = Body::new(StreamBody::new(stream::iter(parts)));
             let ids = vec![ReplacedId::new(spark, client).unwrap(), other.clone()];
-            let read = RenamedBody::new(body, ids)
+            let read = with_replaced_ids(body, ids)
                 .collect()
                 .await
                 .unwrap()
@@ -158,6 +107,6 @@ mod tests {
             );
         }
         assert!(ReplacedId::new(spark, spark).is_none());
-        assert!(RenamedBody::new(Body::empty(), vec![other]).is_end_stream());
+        assert!(with_replaced_ids(Body::empty(), vec![other]).is_end_stream());
     }
 }

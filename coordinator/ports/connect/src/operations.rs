@@ -357,7 +357,7 @@ impl OperationStream {
     fn end(
         &mut self,
         state: StatementState,
-        failure: Option<(Box<Status>, StatementError)>,
+        failure: Option<(Status, StatementError)>,
     ) -> Option<HoldBack> {
         let (status, error) = failure.unzip();
         let status = status.filter(|_| self.record.can_write());
@@ -400,7 +400,7 @@ impl OperationStream {
                             None,
                         )
                         .await;
-                    return Some(Box::new(status));
+                    return Some(status);
                 }
             };
             if state == StatementState::Succeeded {
@@ -430,12 +430,9 @@ impl OperationStream {
                 && tells_written
                 && let Some(error) = services.operations.limit_error(job).await
             {
-                return Some(Box::new(status::with_written(
-                    &status::of_spark(&error),
-                    Written::No,
-                )));
+                return Some(status::with_written(&status::of_spark(&error), Written::No));
             }
-            status.map(Box::new)
+            status
         });
         let waits_for_commit =
             !self.upstream.supports_operation_status || may_change_session || tells_written;
@@ -448,7 +445,7 @@ impl OperationStream {
                     return None;
                 }
                 let error = limits.limit_error(job).await?;
-                Some(Box::new(status::of_spark(&error)))
+                Some(status::of_spark(&error))
             };
             wait.boxed()
         })

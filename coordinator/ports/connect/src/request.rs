@@ -265,20 +265,6 @@ fn add_defaults(method: Method, ids: &RequestIds, defaults: &Defaults<'_>, end: 
     }
 }
 
-/// The message is longer than gRPC allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the message has more than 4 GiB")]
-pub(crate) struct TooLong;
-
-/// Makes an uncompressed gRPC message: a prefix of five bytes with the length of `parts`, then `parts`.
-pub(crate) fn message(parts: Vec<Bytes>) -> Result<Vec<Bytes>, TooLong> {
-    let length: usize = parts.iter().map(Bytes::len).sum();
-    let [a, b, c, d] = u32::try_from(length).map_err(|_| TooLong)?.to_be_bytes();
-    let mut message = vec![Bytes::copy_from_slice(&[0, a, b, c, d])];
-    message.extend(parts);
-    Ok(message)
-}
-
 #[cfg(test)]
 #[path = "request_tests.rs"]
 mod tests;

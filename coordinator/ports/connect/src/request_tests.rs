@@ -154,13 +154,3 @@ fn any_bytes_are_refused_or_get_our_user() {
         }
     });
 }
-
-#[test]
-fn the_length_comes_before_the_parts() {
-    let parts = vec![Bytes::from(vec![7; 300]), Bytes::from_static(b"ab")];
-    let all = message(parts).unwrap().concat();
-    assert_eq!(all[..6], [0, 0, 0, 1, 46, 7]);
-    assert_eq!(all.len(), 5 + 302);
-    let part = Bytes::from(vec![0; 1 << 20]);
-    assert_eq!(message(vec![part; 1 << 12]), Err(TooLong));
-}

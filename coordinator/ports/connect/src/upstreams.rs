@@ -16,7 +16,7 @@ use tokio::time::{Instant, interval};
 use tonic::Status;
 use tonic::body::Body;
 
-use super::moved::{RenamedBody, ReplacedId};
+use super::moved::{ReplacedId, with_replaced_ids};
 use super::request::{Method, MovedTo, RequestIds, SparkUser};
 use super::status;
 use crate::Services;
@@ -71,10 +71,7 @@ impl Upstream {
 
     /// Puts the ids that the client knows into Spark's response.
     pub(super) fn with_public_ids(&self, response: http::Response<Body>) -> http::Response<Body> {
-        if self.replaced_ids.is_empty() {
-            return response;
-        }
-        response.map(|body| Body::new(RenamedBody::new(body, self.replaced_ids.clone())))
+        response.map(|body| with_replaced_ids(body, self.replaced_ids.clone()))
     }
 
     /// Whether a heartbeat is due, which tells the registry that the session is in use. If true, the caller must send

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame};
 use libra_actors::spark::started;
@@ -22,14 +22,14 @@ use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
 
+use super::frames::{PREFIX_BYTES, response_of, trailers_of};
+
 /// Longer responses are not decoded: they contain rows. The exception is the schema of a result with many columns.
 const MAX_EVENT_BYTES: usize = 4 << 10;
 /// A response begins with the field `session_id`, a UUID: its tag, its length and 36 bytes. The next tag follows.
 const HEAD_BYTES: usize = 39;
 /// The tag of the field `schema`, which has the number 7.
 const SCHEMA_TAG: u8 = 0x3a;
-/// Number of bytes before each gRPC message: a flag, and the message's length.
-const PREFIX_BYTES: usize = 5;
 /// How long [`read_to_end`] reads for a client that has left.
 const READ_TO_END_TIME: Duration = Duration::from_secs(3);
 
@@ -47,28 +47,18 @@ pub(super) enum StreamEvent {
     /// The stream has ended without an error. A reattachable operation may still be running.
     Ended,
     /// The stream has ended with an error.
-    Failed(Box<Status>),
-}
-
-/// Why a stream ends early.
-pub(super) enum EarlyEnd {
-    /// This node is shutting down. The client reattaches at another node.
-    Reattach,
-    /// The client's credential has become invalid.
-    Refused(Box<Status>),
+    Failed(Status),
 }
 
 /// A response that has an event is held back until this future has completed. If the future returns an error, the
 /// client gets this error instead of the response.
-pub(super) type HoldBack = BoxFuture<'static, Option<Box<Status>>>;
+pub(super) type HoldBack = BoxFuture<'static, Option<Status>>;
 
 /// Gets the events of a stream. Dropped when the stream ends, for whatever reason.
 pub(super) trait Listener: Send + Unpin + 'static {
     /// Handles an event. `None` = the client gets the response at once.
     fn on_event(&mut self, event: StreamEvent) -> Option<HoldBack>;
 }
-
-const GRPC_STATUS: &str = "grpc-status";
 
 /// The body of a response, which passes its events to a listener.
 pub(super) struct WatchedBody<L> {
@@ -77,8 +67,8 @@ pub(super) struct WatchedBody<L> {
     listener: L,
     /// A frame that is held back until this future has completed.
     held_frame: Option<(HoldBack, Frame<Bytes>)>,
-    /// When this future completes, the stream ends early, but not in the middle of a message.
-    early_end: BoxFuture<'static, EarlyEnd>,
+    /// When this future completes, the stream ends with its status, but not in the middle of a message.
+    early_end: BoxFuture<'static, Status>,
     /// Sends the request again, if the connection to Spark breaks before the client has got a row.
     again: Option<BoxFuture<'static, http::Response<Body>>>,
     /// Whether the connection to Spark has broken and `again` is running.
@@ -95,7 +85,7 @@ impl<L: Listener> WatchedBody<L> {
     pub(super) fn response(
         response: http::Response<Body>,
         mut listener: L,
-        early_end: BoxFuture<'static, EarlyEnd>,
+        early_end: BoxFuture<'static, Status>,
         again: Option<BoxFuture<'static, http::Response<Body>>>,
     ) -> http::Response<Body> {
         let mut held_frame = None;
@@ -104,12 +94,12 @@ impl<L: Listener> WatchedBody<L> {
             // The response is an error without a body. If the listener holds the error back, the error is sent later,
             // as the trailers of an empty body.
             Some(status) => {
-                let trailers = Frame::trailers(error_trailers(&status));
-                match listener.on_event(StreamEvent::Failed(Box::new(status))) {
+                let trailers = Frame::trailers(trailers_of(&status));
+                match listener.on_event(StreamEvent::Failed(status)) {
                     None => return response,
                     Some(wait) => held_frame = Some((wait, trailers)),
                 }
-                empty_response()
+                response_of(Body::empty())
             }
         };
         response.map(|body| {
@@ -132,6 +122,11 @@ impl<L: Listener> WatchedBody<L> {
         self.messages.is_between() && !self.messages.has_long && !self.has_rows
     }
 
+    fn end_with(&mut self, status: &Status) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        self.has_ended = true;
+        Poll::Ready(Some(Ok(Frame::trailers(trailers_of(status)))))
+    }
+
     fn inspect(&mut self, frame: &Frame<Bytes>) -> Option<HoldBack> {
         if let Some(data) = frame.data_ref() {
             let mut wait = None;
@@ -151,10 +146,7 @@ impl<L: Listener> WatchedBody<L> {
             });
             return wait;
         }
-        let event = match error_in(frame.trailers_ref()?) {
-            Some(status) => StreamEvent::Failed(Box::new(status)),
-            None => StreamEvent::Ended,
-        };
+        let event = error_in(frame.trailers_ref()?).map_or(StreamEvent::Ended, StreamEvent::Failed);
         self.listener.on_event(event)
     }
 }
@@ -201,18 +193,7 @@ impl Drop for ReadToEnd {
 
 /// A response without messages. It makes the client reattach.
 pub(super) fn reattach_response() -> http::Response<Body> {
-    let mut response = empty_response();
-    response.headers_mut().extend(ok_trailers());
-    response
-}
-
-fn empty_response() -> http::Response<Body> {
-    let mut response = http::Response::new(Body::default());
-    response.headers_mut().insert(
-        http::header::CONTENT_TYPE,
-        HeaderValue::from_static("application/grpc"),
-    );
-    response
+    Status::ok("").into_http()
 }
 
 impl<L: Listener> HttpBody for WatchedBody<L> {
@@ -233,11 +214,8 @@ impl<L: Listener> HttpBody for WatchedBody<L> {
                 let response = ready!(again.poll_unpin(context));
                 self.again = None;
                 // A response without messages has its trailers among the headers.
-                if response.headers().contains_key(GRPC_STATUS) {
-                    self.has_ended = true;
-                    let status = error_in(response.headers());
-                    let trailers = status.as_ref().map_or_else(ok_trailers, error_trailers);
-                    return Poll::Ready(Some(Ok(Frame::trailers(trailers))));
+                if let Some(status) = Status::from_header_map(response.headers()) {
+                    return self.end_with(&status);
                 }
                 self.body = response.into_body();
             }
@@ -248,24 +226,15 @@ impl<L: Listener> HttpBody for WatchedBody<L> {
             if let Some((wait, _)) = &mut self.held_frame {
                 let error = ready!(wait.poll_unpin(context));
                 let held_frame = self.held_frame.take().map(|(_, frame)| frame);
-                let frame = match error {
-                    Some(error) => {
-                        self.has_ended = true;
-                        Some(Frame::trailers(error_trailers(&error)))
-                    }
-                    None => held_frame,
+                return match error {
+                    Some(error) => self.end_with(&error),
+                    None => Poll::Ready(held_frame.map(Ok)),
                 };
-                return Poll::Ready(frame.map(Ok));
             }
             if self.messages.is_between()
-                && let Poll::Ready(early_end) = self.early_end.poll_unpin(context)
+                && let Poll::Ready(status) = self.early_end.poll_unpin(context)
             {
-                self.has_ended = true;
-                let trailers = match early_end {
-                    EarlyEnd::Reattach => ok_trailers(),
-                    EarlyEnd::Refused(status) => error_trailers(&status),
-                };
-                return Poll::Ready(Some(Ok(Frame::trailers(trailers))));
+                return self.end_with(&status);
             }
             let frame = match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 Some(Ok(frame)) => frame,
@@ -276,10 +245,8 @@ impl<L: Listener> HttpBody for WatchedBody<L> {
                 }
                 // The connection to Spark broke. The client gets an error and reattaches.
                 Some(Err(error)) => {
-                    self.has_ended = true;
-                    let status =
-                        Status::unavailable(format!("the connection to Spark broke: {error}"));
-                    return Poll::Ready(Some(Ok(Frame::trailers(error_trailers(&status)))));
+                    let message = format!("the connection to Spark broke: {error}");
+                    return self.end_with(&Status::unavailable(message));
                 }
             };
             match self.inspect(&frame) {
@@ -292,21 +259,6 @@ impl<L: Listener> HttpBody for WatchedBody<L> {
     fn is_end_stream(&self) -> bool {
         self.held_frame.is_none() && self.body.is_end_stream()
     }
-}
-
-fn error_trailers(status: &Status) -> HeaderMap {
-    let mut trailers = HeaderMap::new();
-    if status.add_header(&mut trailers).is_err() {
-        trailers.insert(GRPC_STATUS, HeaderValue::from_static("14"));
-    }
-    trailers
-}
-
-/// Trailers that end a stream without an error.
-pub(super) fn ok_trailers() -> HeaderMap {
-    let mut trailers = HeaderMap::new();
-    trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
-    trailers
 }
 
 /// The gRPC error in headers or trailers. `None` if there is none.
@@ -418,6 +370,6 @@ mod tests {
         let early_end = pending().boxed();
         let response = WatchedBody::response(response, NoListener, early_end, Some(again));
         let end = response.into_body().frame().await.unwrap().unwrap();
-        assert_eq!(end.trailers_ref().unwrap()[GRPC_STATUS], "0");
+        assert_eq!(end.trailers_ref().unwrap()["grpc-status"], "0");
     }
 }

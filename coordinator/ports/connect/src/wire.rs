@@ -6,11 +6,10 @@
 
 use std::ops::Range;
 
-use prost::encoding::encode_varint;
+use prost::encoding::{decode_varint, encode_varint};
 
 /// The bytes are not a valid protobuf message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the request is no valid protobuf message")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Malformed;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,17 +42,20 @@ pub(crate) struct Field<'a> {
 /// Iterates over the fields of a message. Nested messages are returned as bytes. Ends after the first error.
 #[derive(Debug, Clone)]
 pub(crate) struct Fields<'a> {
-    message: &'a [u8],
-    at: usize,
+    length: usize,
+    rest: &'a [u8],
 }
 
 impl<'a> Fields<'a> {
     pub(crate) fn of(message: &'a [u8]) -> Self {
-        Self { message, at: 0 }
+        Self {
+            length: message.len(),
+            rest: message,
+        }
     }
 
     fn field(&mut self) -> Result<Field<'a>, Malformed> {
-        let start = self.at;
+        let start = self.length - self.rest.len();
         // Java uses only the lower 32 bits of a longer tag, and so would read another field.
         let tag = u32::try_from(self.varint()?).map_err(|_| Malformed)?;
         let value = match tag & 7 {
@@ -65,7 +67,7 @@ impl<'a> Fields<'a> {
             _ => return Err(Malformed),
         };
         let number = tag >> 3;
-        let range = start..self.at;
+        let range = start..self.length - self.rest.len();
         let field = Field {
             number,
             value,
@@ -79,16 +81,7 @@ impl<'a> Fields<'a> {
     }
 
     fn varint(&mut self) -> Result<u64, Malformed> {
-        let mut value = 0;
-        for shift in (0..u64::BITS).step_by(7) {
-            let byte = *self.message.get(self.at).ok_or(Malformed)?;
-            self.at += 1;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(Malformed)
+        decode_varint(&mut self.rest).map_err(|_| Malformed)
     }
 
     fn long_bytes(&mut self) -> Result<&'a [u8], Malformed> {
@@ -97,10 +90,7 @@ impl<'a> Fields<'a> {
     }
 
     fn bytes(&mut self, length: usize) -> Result<&'a [u8], Malformed> {
-        let rest = self.message.get(self.at..).ok_or(Malformed)?;
-        let bytes = rest.get(..length).ok_or(Malformed)?;
-        self.at += length;
-        Ok(bytes)
+        self.rest.split_off(..length).ok_or(Malformed)
     }
 }
 
@@ -108,12 +98,12 @@ impl<'a> Iterator for Fields<'a> {
     type Item = Result<Field<'a>, Malformed>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.at >= self.message.len() {
+        if self.rest.is_empty() {
             return None;
         }
         let field = self.field();
         if field.is_err() {
-            self.at = self.message.len();
+            self.rest = &[];
         }
         Some(field)
     }
