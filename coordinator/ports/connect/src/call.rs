@@ -10,7 +10,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use libra_actors::spark::{ClientOptions, POOL_HEADER, SparkErrorKind, USER_HEADER, classify};
+use libra_actors::spark::{POOL_HEADER, SparkErrorKind, USER_HEADER, classify};
 use libra_front::{
     Access, Failure, Front, SESSION, claimed_user, named_pool, parse_header, until_sent,
 };
@@ -22,7 +22,6 @@ use libra_proto::spark::{
 };
 use libra_proto::types::JobId;
 use libra_service::{Caller, ErrorCode, Limit, NewClientSession, client_session_id};
-use libra_storage::live::LiveStatuses;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
@@ -42,10 +41,10 @@ use crate::Services;
 /// The Spark Connect service of this node. A handle, cheap to clone.
 #[derive(Clone)]
 pub(super) struct Connect {
-    front: Front,
+    pub(super) front: Front,
     pub(super) services: Services,
     pub(super) upstreams: Upstreams,
-    pub(super) operations: Operations,
+    pub(super) operations: Arc<Operations>,
 }
 
 /// How long a call is retried while its session moves to another Spark server.
@@ -99,20 +98,6 @@ pub(super) struct Call {
 }
 
 impl Connect {
-    pub(super) fn new(
-        front: Front,
-        services: Services,
-        live: LiveStatuses,
-        options: ClientOptions,
-    ) -> Self {
-        Self {
-            upstreams: Upstreams::new(services.clone(), options),
-            operations: Operations::new(services.clone(), live),
-            services,
-            front,
-        }
-    }
-
     /// Handles one call, which is aborted when the caller's credential becomes invalid.
     pub(super) async fn handle(self, request: http::Request<Body>) -> http::Response<Body> {
         let (parts, body) = request.into_parts();
@@ -181,12 +166,7 @@ impl Connect {
                     .await;
             }
             let upstream = self.upstreams.find(&caller, method, &ids, new).await?;
-            let is_new = |id| {
-                self.services
-                    .operations
-                    .client_operation(&upstream.id, id)
-                    .is_none()
-            };
+            let is_new = |id| upstream.statement(id).is_none();
             let call = Call {
                 access: access.clone(),
                 is_unsent: method == Method::ExecutePlan
@@ -200,7 +180,7 @@ impl Connect {
                 ids,
                 query,
             };
-            self.send_heartbeat(&call);
+            call.upstream.send_heartbeat();
             match method {
                 Method::AddArtifacts => self.add_artifacts(call, first, messages).await,
                 _ if call.upstream.keeps_state => self.dispatch_until_moved(call, first).await,
@@ -232,7 +212,7 @@ impl Connect {
             .client_operation(&session, &request.operation_id)
             .filter(|it| !it.state().has_ended() && caller.may_continue(Some(it)))?;
         let last_response = request.last_response_id.as_deref();
-        let queries = self.operations.queries();
+        let queries = &self.operations.queries;
         let (query, upstream) = queries.before_rows(JobId(record.job), last_response)?;
         Some((query, self.operations.open_stream(&record, upstream, None)))
     }
@@ -323,10 +303,7 @@ impl Connect {
                 let response = connect
                     .dispatch_until_moved(call.clone(), message.clone())
                     .await;
-                let record = connect
-                    .services
-                    .operations
-                    .client_operation(&call.upstream.id, id);
+                let record = call.upstream.statement(id);
                 match record.filter(|it| has_no_server(&response) && !it.state().has_ended()) {
                     Some(record) if is_reattachable(&record) => return reattach_response(),
                     Some(_) => {}
@@ -350,68 +327,20 @@ impl Connect {
             }
             Method::AnalyzePlan => self.analyze(call, message).await,
             Method::Config => self.configure(&call, &message).await,
-            Method::AddArtifacts | Method::ArtifactStatus => self.forward(&call, &message).await,
+            Method::AddArtifacts | Method::ArtifactStatus => call.forward(&message).await,
             Method::FetchErrorDetails => {
-                let response = self.forward(&call, &message).await?;
-                let details = self.operations.error_details();
-                Ok(details.complete(&message, response).await?)
+                let response = call.forward(&message).await?;
+                Ok(self
+                    .operations
+                    .error_details
+                    .complete(&message, response)
+                    .await?)
             }
             Method::GetStatus => {
-                self.check_status_request(&call, &message)?;
-                self.forward(&call, &message).await
+                call.check_status_request(&message)?;
+                call.forward(&message).await
             }
         }
-    }
-
-    /// Refuses a request for the status of operations if the caller's credential has expired, unless all these
-    /// operations were submitted with this credential.
-    fn check_status_request(&self, call: &Call, message: &Bytes) -> Result<(), Failure> {
-        if !call.caller.has_expired() {
-            return Ok(());
-        }
-        let request = GetStatusRequest::decode(message.clone()).map_err(malformed)?;
-        let ids = request.operation_status.unwrap_or_default().operation_ids;
-        let may_read = |id: &String| {
-            let record = self
-                .services
-                .operations
-                .client_operation(&call.upstream.id, id);
-            call.caller.may_continue(record.as_deref())
-        };
-        if ids.is_empty() || !ids.iter().all(may_read) {
-            call.access.caller()?;
-        }
-        Ok(())
-    }
-
-    /// Forwards a request to Spark, in the name of the verified user.
-    pub(super) async fn forward(
-        &self,
-        call: &Call,
-        message: &Bytes,
-    ) -> Result<http::Response<Body>, Failure> {
-        let parts = call.with_spark_user(message, None)?;
-        self.send(call, parts, None).await
-    }
-
-    /// Sends a request to Spark. `parts` = the parts of the request's message, `pool` = the pool of the operation that
-    /// the request starts, if any.
-    pub(super) async fn send(
-        &self,
-        call: &Call,
-        parts: Vec<Bytes>,
-        pool: Option<&str>,
-    ) -> Result<http::Response<Body>, Failure> {
-        let parts = with_prefix(parts)?;
-        let request = || call.request(body_of(parts.clone(), None), pool);
-        let client = &call.upstream.client;
-        let response = match call.method {
-            Method::ExecutePlan | Method::AnalyzePlan => {
-                client.forward_statement(&call.rights, request).await?
-            }
-            _ => client.forward(request()).await?,
-        };
-        Ok(call.upstream.with_public_ids(response))
     }
 
     /// Forwards the messages of an upload to Spark as they arrive. `may_copy` = whether the upload may write to
@@ -481,7 +410,7 @@ impl Connect {
             };
             return Ok(one_message(response.encode_to_vec()));
         }
-        let response = self.forward(&call, &request).await?;
+        let response = call.forward(&request).await?;
         if interrupted.is_empty() {
             return Ok(response);
         }
@@ -512,7 +441,7 @@ impl Connect {
             && uuid::Uuid::parse_str(id).is_err()
         {
             // The id of the new session is invalid. Spark responds with the right error.
-            return self.forward(&call, request).await;
+            return call.forward(request).await;
         }
         let ids = RequestIds {
             session_id: new_session_id.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()),
@@ -535,14 +464,6 @@ impl Connect {
             new_server_side_session_id: copy.public_server_session_id.clone(),
         };
         Ok(one_message(response.encode_to_vec()))
-    }
-
-    /// Tells the registry that the session is not idle.
-    fn send_heartbeat(&self, call: &Call) {
-        if call.upstream.needs_heartbeat() {
-            let (services, id) = (self.services.clone(), call.upstream.id.clone());
-            tokio::spawn(async move { services.sessions.touch_client_session(&id).await });
-        }
     }
 }
 
@@ -573,6 +494,50 @@ impl Call {
             path: http::Uri::from_static(EXECUTE_PLAN),
             ..self
         }
+    }
+
+    /// Forwards a request to Spark, in the name of the verified user.
+    pub(super) async fn forward(&self, message: &Bytes) -> Result<http::Response<Body>, Failure> {
+        let parts = self.with_spark_user(message, None)?;
+        self.send(parts, None).await
+    }
+
+    /// Sends a request to Spark. `parts` = the parts of the request's message, `pool` = the pool of the operation that
+    /// the request starts, if any.
+    pub(super) async fn send(
+        &self,
+
+        parts: Vec<Bytes>,
+        pool: Option<&str>,
+    ) -> Result<http::Response<Body>, Failure> {
+        let parts = with_prefix(parts)?;
+        let request = || self.request(body_of(parts.clone(), None), pool);
+        let client = &self.upstream.client;
+        let response = match self.method {
+            Method::ExecutePlan | Method::AnalyzePlan => {
+                client.forward_statement(&self.rights, request).await?
+            }
+            _ => client.forward(request()).await?,
+        };
+        Ok(self.upstream.with_public_ids(response))
+    }
+
+    /// Refuses a request for the status of operations if the caller's credential has expired, unless all these
+    /// operations were submitted with this credential.
+    fn check_status_request(&self, message: &Bytes) -> Result<(), Failure> {
+        if !self.caller.has_expired() {
+            return Ok(());
+        }
+        let request = GetStatusRequest::decode(message.clone()).map_err(malformed)?;
+        let ids = request.operation_status.unwrap_or_default().operation_ids;
+        let may_read = |id: &String| {
+            self.caller
+                .may_continue(self.upstream.statement(id).as_deref())
+        };
+        if ids.is_empty() || !ids.iter().all(may_read) {
+            self.access.caller()?;
+        }
+        Ok(())
     }
 
     fn request(&self, body: Body, pool: Option<&str>) -> http::Request<Body> {

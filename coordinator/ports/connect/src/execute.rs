@@ -75,7 +75,7 @@ impl Connect {
             return Err(status::ended(&refused).into());
         }
         match kind {
-            Kind::Waiting => self.send(&call, plan, None).await,
+            Kind::Waiting => call.send(plan, None).await,
             Kind::Housekeeping | Kind::Cleanup => self.send_unrecorded(&call, plan).await,
             Kind::Analysis => {
                 let _turn = call.upstream.analyses.acquire().await;
@@ -95,10 +95,10 @@ impl Connect {
             }
             Kind::Work | Kind::ResourceProfile => {
                 self.check_server(&call, &operation).await?;
-                if operation.only_reads && call.upstream.keeps_state {
+                if operation.forwarded.only_reads && call.upstream.keeps_state {
                     call.query = Some(message);
                 }
-                if operation.only_reads && operation.reattachable {
+                if operation.forwarded.only_reads && operation.forwarded.reattachable {
                     let is_allowed = |others| {
                         self.services.operations.may_send_before_commit(
                             &call.caller,
@@ -128,7 +128,7 @@ impl Connect {
         call: &Call,
         plan: Vec<Bytes>,
     ) -> Result<http::Response<Body>, Failure> {
-        let (parts, mut body) = self.send(call, plan, None).await?.into_parts();
+        let (parts, mut body) = call.send(plan, None).await?.into_parts();
         let mut end = Status::from_header_map(&parts.headers);
         let upstream = &call.upstream;
         if end.is_none() && upstream.keeps_state {
@@ -139,11 +139,7 @@ impl Connect {
         if upstream.keeps_state && end.is_none_or(|it| it.code() != Code::Ok) {
             // Another node may have moved the session. Without a leader, this node uses what it knows.
             let _ = self.services.core.read_index(&call.caller).await;
-            if !self
-                .services
-                .sessions
-                .is_client_session(&upstream.id, &upstream.incarnation)
-            {
+            if !upstream.is_current() {
                 return Err(status::session_moves().into());
             }
         }
@@ -156,19 +152,12 @@ impl Connect {
         let (upstream, id) = (&call.upstream, &operation.operation_id);
         let endpoints = &self.services.core.options().endpoints;
         // A query can run again, so it need not wait for an answer from a server that seems to be there.
-        let is_worth_asking = !operation.only_reads
+        let is_worth_asking = !operation.forwarded.only_reads
             || endpoints.refuses_connections(upstream.client.endpoint().name());
-        if !upstream.keeps_state
-            || !is_worth_asking
-            || self
-                .services
-                .operations
-                .client_operation(&upstream.id, id)
-                .is_some()
-        {
+        if !upstream.keeps_state || !is_worth_asking || upstream.statement(id).is_some() {
             return Ok(());
         }
-        let spark = upstream.client.session(&upstream.incarnation);
+        let spark = upstream.spark();
         // If an earlier attempt has found no server, this one has just started, and its first answer takes long.
         let limit = if call.is_unsent {
             SERVER_CHECK_TIME
@@ -212,12 +201,9 @@ impl Connect {
             pool: pool.unwrap_or_else(|| self.services.pools.default_pool(&call.caller)),
             code: execution.code,
             description: execution.description,
-            reattachable: execution.reattachable,
-            tags: execution.tags,
+            forwarded: execution.forwarded,
             statement_tags: statement_tags(&call.headers),
-            only_reads: execution.only_reads,
-            leaves_session_unchanged: execution.leaves_session_unchanged,
-            starts_stream: execution.starts_stream,
+
             failed: None,
         })
     }
@@ -241,7 +227,7 @@ impl Connect {
             drop(permit);
             begun
         };
-        let sent = self.send(&call, plan.clone(), Some(&pool));
+        let sent = call.send(plan.clone(), Some(&pool));
         let (begun, response) = tokio::join!(begun, sent);
         let (record, stream) = match begun {
             Ok((record, Some(stream))) => (record, stream),
@@ -253,9 +239,8 @@ impl Connect {
             refused => {
                 // The registry refused the statement, or the statement had already ended: the query is stopped in
                 // Spark.
-                let upstream = Arc::clone(&call.upstream);
+                let spark = call.upstream.spark();
                 tokio::spawn(async move {
-                    let spark = upstream.client.session(&upstream.incarnation);
                     let _ = spark.interrupt(&id, false).await;
                 });
                 let (record, _) = refused?;
@@ -280,18 +265,19 @@ impl Connect {
         operation: ClientOperation,
         plan: Vec<Bytes>,
     ) -> Result<(Arc<StatementRecord>, Option<OperationStream>), Failure> {
-        let (services, operations) = (self.services.clone(), self.operations.clone());
+        let operations = self.operations.clone();
         let (caller, upstream) = (call.caller.clone(), Arc::clone(&call.upstream));
         let query = call.query.clone();
         let begun = tokio::spawn(async move {
-            let record = services
+            let record = upstream
+                .services
                 .operations
                 .begin_operation(&caller, operation)
                 .await?;
             let is_open = !record.state().has_ended();
             if let Some(query) = query.filter(|_| is_open && is_reattachable(&record)) {
                 let (job, upstream) = (JobId(record.job), Arc::clone(&upstream));
-                operations.queries().keep(job, query, upstream);
+                operations.queries.keep(job, query, upstream);
             }
             let stream = is_open.then(|| operations.open_stream(&record, upstream, Some(plan)));
             Ok::<_, ServiceError>((record, stream))
@@ -321,7 +307,7 @@ impl Connect {
             return Err(status::operation_abandoned(&record.operation_id).into());
         }
         // Spark repeats the responses, or fails because it no longer has them.
-        self.send(call, plan, Some(&record.pool)).await
+        call.send(plan, Some(&record.pool)).await
     }
 
     /// Waits until a statement has a slot, and returns the statement. `None` if the wait is too long for one call, so
@@ -371,7 +357,7 @@ impl Connect {
             return Err(status::operation_not_found(&record.operation_id).into());
         };
         call.rights.runs_again = record.has_run_again && !call.is_unsent;
-        let response = self.send(&call, plan, Some(&record.pool)).await?;
+        let response = call.send(plan, Some(&record.pool)).await?;
         Ok(self.watch(&call, response, stream, reattachable))
     }
 
@@ -409,7 +395,7 @@ impl Connect {
         let has_responses = request.last_response_id.is_some();
         let Some(record) = self.statement_of(&call)? else {
             if has_responses {
-                return self.forward(&call, &message).await;
+                return call.forward(&message).await;
             }
             // The error is delayed, because it makes the client send the operation again with the same id. The client's
             // previous node may have sent the operation to Spark just before that node died. Spark must have started
@@ -419,7 +405,7 @@ impl Connect {
         };
         let job = JobId(record.job);
         let last_response = request.last_response_id.as_deref();
-        let queries = self.operations.queries();
+        let queries = &self.operations.queries;
         if let Some(query) = call.query.clone()
             && !record.state().has_ended()
             && last_response.is_some_and(|id| queries.is_from_lost_server(job, id, &call.upstream))
@@ -427,11 +413,13 @@ impl Connect {
             // A client that has got any response does not send its request again.
             return self.execute(call.into_execution(), query).await;
         }
+        let open_stream = || {
+            self.operations
+                .open_stream(&record, Arc::clone(&call.upstream), None)
+        };
         let is_here = self.services.operations.has_client_here(&record);
         if self.operations.has_plan(job, &call.upstream) && !record.state().has_ended() {
-            let stream = self
-                .operations
-                .open_stream(&record, Arc::clone(&call.upstream), None);
+            let stream = open_stream();
             if !is_here {
                 self.services.operations.record_client(job, false).await;
             }
@@ -451,9 +439,7 @@ impl Connect {
                 Err(status::operation_not_found(&record.operation_id).into())
             }
             StatementState::Running => {
-                let stream = self
-                    .operations
-                    .open_stream(&record, Arc::clone(&call.upstream), None);
+                let stream = open_stream();
                 if !has_responses {
                     let age_ms = self
                         .services
@@ -463,7 +449,7 @@ impl Connect {
                     sleep(MAX_OPERATION_START_TIME.saturating_sub(Duration::from_millis(age_ms)))
                         .await;
                 }
-                let response = self.forward(&call, &message).await?;
+                let response = call.forward(&message).await?;
                 let error = Status::from_header_map(response.headers());
                 let is_unknown =
                     error.is_some_and(|it| classify(&it) == SparkErrorKind::OperationNotFound);
@@ -482,7 +468,7 @@ impl Connect {
             _ if is_ended_by_libra(&record) || !call.upstream.has_run(&record) => {
                 Err(status::ended(&record).into())
             }
-            _ => self.forward(&call, &message).await,
+            _ => call.forward(&message).await,
         }
     }
 
@@ -516,22 +502,21 @@ impl Connect {
         if let Some(Release::ReleaseUntil(_)) = request.release {
             return Ok(self.release_soon(call, operation, message));
         }
-        self.operations.take_release(&operation);
+        self.operations.releases.lock().remove(&operation);
         let is_whole = matches!(request.release, Some(Release::ReleaseAll(_)));
         // Spark refuses to release an operation that is not reattachable. Such an operation ends with its stream.
         let gives_up = |it: &Arc<StatementRecord>| {
             is_whole && is_reattachable(it) && !it.state().has_ended() && !starts_stream(it)
         };
         if let Some(record) = record.filter(gives_up) {
-            let (services, caller) = (self.services.clone(), call.caller.clone());
-            let given_up = give_up(services, caller, Arc::clone(&call.upstream), record);
+            let given_up = give_up(call.caller.clone(), Arc::clone(&call.upstream), record);
             if call.upstream.supports_operation_status {
                 tokio::spawn(given_up);
             } else {
                 given_up.await;
             }
         }
-        self.forward(&call, &message).await
+        call.forward(&message).await
     }
 
     /// Responds to a request that releases some responses, and forwards the request to Spark later. Clients send such a
@@ -548,13 +533,19 @@ impl Connect {
             server_side_session_id: call.upstream.public_server_session_id.clone(),
             operation_id: Some(operation.1.clone()),
         };
-        if self.operations.keep_release(&operation, message) {
-            let connect = self.clone();
+        let earlier = self
+            .operations
+            .releases
+            .lock()
+            .insert(operation.clone(), message);
+        if earlier.is_none() {
+            let operations = self.operations.clone();
             tokio::spawn(async move {
                 sleep(RELEASE_DELAY).await;
-                if let Some(message) = connect.operations.take_release(&operation) {
+                let last = operations.releases.lock().remove(&operation);
+                if let Some(message) = last {
                     // Ignore errors: the next release includes these responses.
-                    let _ = connect.forward(&call, &message).await;
+                    let _ = call.forward(&message).await;
                 }
             });
         }
@@ -567,10 +558,7 @@ impl Connect {
     /// When the caller's credential has expired, and the statement was not submitted with this credential.
     fn statement_of(&self, call: &Call) -> Result<Option<Arc<StatementRecord>>, Failure> {
         let id = call.ids.operation_id.as_deref().unwrap_or_default();
-        let record = self
-            .services
-            .operations
-            .client_operation(&call.upstream.id, id);
+        let record = call.upstream.statement(id);
         if !call.caller.may_continue(record.as_deref()) {
             call.access.caller()?;
         }
@@ -603,15 +591,10 @@ fn result_lost() -> StatementError {
 /// Cancels an operation that its client has released, unless the operation ends within a moment. Most released
 /// operations have already succeeded, and only the commit of their end is missing. A node that died may have lost this
 /// commit, so Spark is asked too.
-async fn give_up(
-    services: Services,
-    caller: Caller,
-    upstream: Arc<Upstream>,
-    record: Arc<StatementRecord>,
-) {
+async fn give_up(caller: Caller, upstream: Arc<Upstream>, record: Arc<StatementRecord>) {
     sleep(END_COMMIT_TIME).await;
-    let id = &record.operation_id;
-    let now = services.operations.client_operation(&upstream.id, id);
+    let (services, id) = (&upstream.services, &record.operation_id);
+    let now = upstream.statement(id);
     let Some(now) = now.filter(|now| !now.state().has_ended()) else {
         return;
     };
@@ -623,7 +606,7 @@ async fn give_up(
             .end_operation(job, StatementState::Failed, error, false, None)
             .await;
     }
-    note_changes(&services, &record, &upstream).await;
+    note_changes(&record, &upstream).await;
     if has_succeeded(&record, &upstream).await {
         let (job, state) = (JobId(record.job), StatementState::Succeeded);
         return services

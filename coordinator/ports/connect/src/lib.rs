@@ -44,8 +44,10 @@ use libra_service::{
     AuthService, Core, OperationService, PoolService, RightsService, ServerService, SessionService,
 };
 use libra_storage::live::LiveStatuses;
+use operations::Operations;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
+use upstreams::Upstreams;
 
 /// Time for open calls to finish when the node stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -82,7 +84,12 @@ pub fn start(
         ..ClientOptions::default()
     };
     let header_bytes = services.core.options().config.limits.header_bytes;
-    let connect = Connect::new(front, services, live, options);
+    let connect = Connect {
+        upstreams: Upstreams::new(services.clone(), options),
+        operations: Arc::new(Operations::new(services.clone(), live)),
+        services,
+        front,
+    };
     let close_idle = connect.upstreams.clone().close_idle();
     let sync = connect.operations.clone().sync_with_registry();
     let server = Server::builder()

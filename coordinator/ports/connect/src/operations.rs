@@ -35,31 +35,28 @@ const STATUS_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Interval of [`Operations::sync_with_registry`].
 const REGISTRY_SYNC_INTERVAL: Duration = Duration::from_secs(3);
 
-/// All operations of this node. A handle, cheap to clone.
-#[derive(Clone)]
-pub(super) struct Operations(Arc<Inner>);
-
-struct Inner {
+/// All operations of this node.
+pub(super) struct Operations {
     services: Services,
     live: LiveStatuses,
     connected: Mutex<HashMap<JobId, ConnectedOperation>>,
-    queries: Queries,
-    error_details: ErrorDetails,
+    pub(super) queries: Queries,
+    pub(super) error_details: ErrorDetails,
     /// Number of [`SentBeforeCommit`] permits in use.
     sent_before_commit: AtomicUsize,
     /// For each operation, the last release request that was not forwarded to Spark yet.
-    releases: Mutex<HashMap<OperationId, Bytes>>,
+    pub(super) releases: Mutex<HashMap<OperationId, Bytes>>,
 }
 
 /// The session of an operation, and the operation's id in this session.
 pub(super) type OperationId = (SessionId, String);
 
 /// Permit to send a query to Spark before its statement is committed. Dropped after the commit.
-pub(super) struct SentBeforeCommit(Operations);
+pub(super) struct SentBeforeCommit(Arc<Operations>);
 
 impl Drop for SentBeforeCommit {
     fn drop(&mut self) {
-        self.0.0.sent_before_commit.fetch_sub(1, Ordering::Relaxed);
+        self.0.sent_before_commit.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -83,7 +80,7 @@ pub(super) type Plan = Vec<Bytes>;
 
 impl Operations {
     pub(super) fn new(services: Services, live: LiveStatuses) -> Self {
-        Self(Arc::new(Inner {
+        Self {
             services,
             live,
             connected: Mutex::default(),
@@ -91,41 +88,30 @@ impl Operations {
             error_details: ErrorDetails::default(),
             sent_before_commit: AtomicUsize::new(0),
             releases: Mutex::default(),
-        }))
+        }
     }
 
     /// Returns a permit to send a query to Spark before its statement is committed. `is_allowed` gets the number of
     /// other permits in use. Returns `None` if `is_allowed` returns false.
     pub(super) fn send_before_commit(
-        &self,
+        self: &Arc<Self>,
         is_allowed: impl FnOnce(usize) -> bool,
     ) -> Option<SentBeforeCommit> {
-        let others = self.0.sent_before_commit.fetch_add(1, Ordering::Relaxed);
+        let others = self.sent_before_commit.fetch_add(1, Ordering::Relaxed);
         let permit = SentBeforeCommit(self.clone());
         is_allowed(others).then_some(permit)
-    }
-
-    /// Stores a release request, replacing an earlier one. Returns true if there was no earlier one.
-    pub(super) fn keep_release(&self, operation: &OperationId, request: Bytes) -> bool {
-        let earlier = self.0.releases.lock().insert(operation.clone(), request);
-        earlier.is_none()
-    }
-
-    /// Removes and returns the stored release request.
-    pub(super) fn take_release(&self, operation: &OperationId) -> Option<Bytes> {
-        self.0.releases.lock().remove(operation)
     }
 
     /// Registers a response stream for an operation. `plan` is the operation's request, if this request must still be
     /// sent to Spark.
     pub(super) fn open_stream(
-        &self,
+        self: &Arc<Self>,
         record: &Arc<StatementRecord>,
         upstream: Arc<Upstream>,
         plan: Option<Plan>,
     ) -> OperationStream {
         let job = JobId(record.job);
-        let mut all = self.0.connected.lock();
+        let mut all = self.connected.lock();
         let operation = all.entry(job).or_default();
         operation.streams += 1;
         operation.generation += 1;
@@ -145,9 +131,11 @@ impl Operations {
     }
 
     /// Registers another stream for an operation whose client was connected here a moment ago.
-    pub(super) fn reopen_stream(&self, record: &Arc<StatementRecord>) -> Option<OperationStream> {
+    pub(super) fn reopen_stream(
+        self: &Arc<Self>,
+        record: &Arc<StatementRecord>,
+    ) -> Option<OperationStream> {
         let upstream = self
-            .0
             .connected
             .lock()
             .get(&JobId(record.job))?
@@ -161,57 +149,57 @@ impl Operations {
     /// The registry may list a client of this node as disconnected, because the node was considered dead. The registry
     /// may also contain operations that no client knows of: the leader stored the operation, but died before it
     /// responded.
-    pub(super) async fn sync_with_registry(self) {
+    pub(super) async fn sync_with_registry(self: Arc<Self>) {
         let mut clock = interval(REGISTRY_SYNC_INTERVAL);
         let mut missing = BTreeSet::new();
         loop {
             clock.tick().await;
-            self.0
-                .queries
-                .retain(|job| self.0.services.operations.is_active(job));
+            self.queries
+                .retain(|job| self.services.operations.is_active(job));
             let here = |(job, operation): (&JobId, &ConnectedOperation)| {
                 (operation.streams > 0).then_some(*job)
             };
-            let jobs: Vec<JobId> = self.0.connected.lock().iter().filter_map(here).collect();
+            let jobs: Vec<JobId> = self.connected.lock().iter().filter_map(here).collect();
             for job in jobs {
-                if self.0.services.operations.is_abandoned(job) {
-                    self.0.services.operations.record_client(job, false).await;
+                if self.services.operations.is_abandoned(job) {
+                    self.services.operations.record_client(job, false).await;
                 }
             }
-            let in_registry = self.0.services.operations.operations_here();
-            let is_missing = |job: &JobId| !self.0.connected.lock().contains_key(job);
+            let in_registry = self.services.operations.operations_here();
+            let is_missing = |job: &JobId| !self.connected.lock().contains_key(job);
             let now_missing: BTreeSet<_> = in_registry.into_iter().filter(is_missing).collect();
             // Reports only operations that were missing on this node in two checks in a row. While its client is
             // connecting, an operation can be missing in one check.
             for job in now_missing.intersection(&missing) {
-                self.0.services.operations.record_client(*job, true).await;
+                self.services.operations.record_client(*job, true).await;
             }
             missing = now_missing;
         }
     }
 
-    pub(super) fn queries(&self) -> &Queries {
-        &self.0.queries
-    }
-
     /// Removes and returns the operation's plan, if this node has it and has not sent it yet.
     pub(super) fn take_plan(&self, job: JobId) -> Option<Plan> {
-        self.0.connected.lock().get_mut(&job)?.plan.take()
+        self.connected.lock().get_mut(&job)?.plan.take()
     }
 
     /// Whether this node has the operation's plan for this upstream, and has not sent it yet. After a move, the client
     /// must send the plan again.
     pub(super) fn has_plan(&self, job: JobId, upstream: &Upstream) -> bool {
-        let connected = self.0.connected.lock();
+        let connected = self.connected.lock();
         connected.get(&job).is_some_and(|it| {
             it.plan.is_some() && it.plan_session_id == upstream.incarnation.spark_session_id
         })
     }
 
     /// Removes a response stream. If the client does not reattach, it is reported to the registry as disconnected.
-    fn close_stream(&self, record: Arc<StatementRecord>, upstream: Arc<Upstream>, has_ended: bool) {
+    fn close_stream(
+        self: &Arc<Self>,
+        record: Arc<StatementRecord>,
+        upstream: Arc<Upstream>,
+        has_ended: bool,
+    ) {
         let job = JobId(record.job);
-        let mut all = self.0.connected.lock();
+        let mut all = self.connected.lock();
         let Some(operation) = all.get_mut(&job) else {
             return;
         };
@@ -230,12 +218,12 @@ impl Operations {
             if is_reattachable(&record) {
                 sleep(REATTACH_TIMEOUT).await;
             } else {
-                let services = &operations.0.services;
                 let has_succeeded = has_succeeded(&record, &upstream).await;
-                note_changes(services, &record, &upstream).await;
+                note_changes(&record, &upstream).await;
                 if has_succeeded {
                     operations.forget(job, generation);
-                    return services
+                    return operations
+                        .services
                         .operations
                         .end_operation(job, StatementState::Succeeded, None, false, None)
                         .await;
@@ -243,7 +231,6 @@ impl Operations {
             }
             if operations.forget(job, generation) {
                 operations
-                    .0
                     .services
                     .operations
                     .record_client(job, true)
@@ -264,19 +251,15 @@ impl Operations {
                 status::with_written(&status::of_spark(error), written)
             }
             _ => {
-                self.0.error_details.remember(status, written);
+                self.error_details.remember(status, written);
                 status::with_written(status, written)
             }
         }
     }
 
-    pub(super) fn error_details(&self) -> &ErrorDetails {
-        &self.0.error_details
-    }
-
     /// Removes an operation, unless its client has reattached. Returns whether it was removed.
     fn forget(&self, job: JobId, generation: u64) -> bool {
-        let mut all = self.0.connected.lock();
+        let mut all = self.connected.lock();
         let is_same = all.get(&job).is_some_and(|it| it.generation == generation);
         if is_same {
             all.remove(&job);
@@ -286,20 +269,16 @@ impl Operations {
 }
 
 /// Records what an operation has changed in its session, if its client has not waited for the last response.
-pub(super) async fn note_changes(
-    services: &Services,
-    record: &StatementRecord,
-    upstream: &Upstream,
-) {
+pub(super) async fn note_changes(record: &StatementRecord, upstream: &Upstream) {
     let forwarded = record.forwarded.as_ref();
     if !upstream.keeps_state || forwarded.is_some_and(|it| it.leaves_session_unchanged) {
         return;
     }
-    let known = services.sessions.session_state(&upstream.id);
-    let spark = upstream.client.session(&upstream.incarnation);
+
     // After an error, the next statement that changes the session reports these changes too.
-    if let Ok(changes) = spark.state_changes(known.as_deref()).await {
-        services
+    if let Ok(changes) = upstream.state_changes().await {
+        upstream
+            .services
             .operations
             .note_session_state(&upstream.id, changes)
             .await;
@@ -308,7 +287,7 @@ pub(super) async fn note_changes(
 
 /// Whether an operation has succeeded although its client disconnected. Some clients do not wait for the last response.
 pub(super) async fn has_succeeded(record: &StatementRecord, upstream: &Upstream) -> bool {
-    let spark = upstream.client.session(&upstream.incarnation);
+    let spark = upstream.spark();
     for _ in 0..MAX_STATUS_CHECKS {
         match spark.status(&record.operation_id).await {
             Ok(Some(OperationState::Succeeded)) => return true,
@@ -333,7 +312,7 @@ pub(super) fn starts_stream(record: &StatementRecord) -> bool {
 /// The response stream of an operation, from Spark to the client. Dropped when the stream ends or the client
 /// disconnects.
 pub(super) struct OperationStream {
-    operations: Operations,
+    operations: Arc<Operations>,
     record: Arc<StatementRecord>,
     upstream: Arc<Upstream>,
     has_ended: bool,
@@ -346,7 +325,7 @@ impl OperationStream {
 
     /// Whether the operation's statement has not ended.
     pub(super) fn is_active(&self) -> bool {
-        self.operations.0.services.operations.is_active(self.job())
+        self.operations.services.operations.is_active(self.job())
     }
 
     /// Starts to commit the end of the operation. Some versions of Spark cannot be asked afterwards how an operation
@@ -363,9 +342,9 @@ impl OperationStream {
         let status = status.filter(|_| self.record.can_write());
         let (tells_written, operations) = (status.is_some(), self.operations.clone());
         self.has_ended = true;
-        let Inner { services, live, .. } = &*self.operations.0;
+        let Operations { services, live, .. } = &*self.operations;
         live.clear(self.job());
-        self.operations.0.queries.remove(self.job());
+        self.operations.queries.remove(self.job());
         let (job, limits, services) = (self.job(), services.operations.clone(), services.clone());
         let (record, upstream) = (Arc::clone(&self.record), Arc::clone(&self.upstream));
         let is_cancelled = state == StatementState::Cancelled;
@@ -376,10 +355,7 @@ impl OperationStream {
         let may_change_session = upstream.keeps_state && !only_reads;
         let committed = tokio::spawn(async move {
             let changes = if may_change_session {
-                let known = services.sessions.session_state(&upstream.id);
-                let spark = upstream.client.session(&upstream.incarnation);
-                let changes = spark.state_changes(known.as_deref());
-                changes.await.map(Some)
+                upstream.state_changes().await.map(Some)
             } else {
                 Ok(None)
             };
@@ -410,7 +386,7 @@ impl OperationStream {
                     .await;
                 return None;
             }
-            let spark = upstream.client.session(&upstream.incarnation);
+            let spark = upstream.spark();
             let (state, error) = if is_cancelled {
                 end_of_cancelled(&spark, &record, error.as_ref()).await
             } else {
@@ -456,20 +432,20 @@ impl Listener for OperationStream {
     fn on_event(&mut self, event: StreamEvent) -> Option<HoldBack> {
         match event {
             StreamEvent::BeforeRows(response) => {
-                let queries = &self.operations.0.queries;
+                let queries = &self.operations.queries;
                 queries.note_response(self.job(), response, &self.upstream);
                 None
             }
             StreamEvent::Progress(done, all) => {
                 let job = self.job();
-                self.operations.0.live.progress(job, done, all);
+                self.operations.live.progress(job, done, all);
                 None
             }
             StreamEvent::StreamStarted(_) if !starts_stream(&self.record) => None,
             StreamEvent::StreamStarted(query) => {
                 // The client gets the response only after the commit, so that the registry never lacks a running
                 // streaming query.
-                let (services, job) = (self.operations.0.services.clone(), self.job());
+                let (services, job) = (self.operations.services.clone(), self.job());
                 let recorded =
                     async move { services.operations.record_streaming_query(job, query).await };
                 Some(recorded.map(|()| None).boxed())

@@ -8,6 +8,7 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
+use libra_proto::registry::Forwarded;
 use libra_proto::sql::may_change_session;
 
 use super::plan_names::{UNKNOWN, command, relation, subject};
@@ -53,22 +54,15 @@ const STREAMING_QUERIES: u32 = 9;
 const STREAMING_LISTENERS: u32 = 11;
 
 /// Describes what a client executes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Execution {
     /// The SQL text, or the names of the operations if there is no SQL text.
     pub code: String,
     /// The names of the operations, if there are operations besides the SQL text.
     pub(crate) description: Option<String>,
     pub kind: Kind,
-    /// Whether the client can reattach to the operation after its connection broke.
-    pub reattachable: bool,
-    /// Tags that the client has set. The client can interrupt all operations with the same tag.
-    pub(crate) tags: Vec<String>,
-    /// Whether it is certain that the execution changes nothing.
-    pub(crate) only_reads: bool,
-    /// Whether the execution leaves the state of its session as it is. It may change tables.
-    pub(crate) leaves_session_unchanged: bool,
-    pub(crate) starts_stream: bool,
+    /// What the execution may change, and how its client can reattach to it or interrupt it.
+    pub(crate) forwarded: Forwarded,
 }
 
 /// The kind of work that Spark does for an execution.
@@ -110,11 +104,14 @@ impl Execution {
             code: shortened(&steps.code(), max_code_bytes),
             description: steps.description(),
             kind,
-            reattachable: values(message, REQUEST_OPTIONS).any(is_reattachable),
-            tags: tags(message),
-            only_reads,
-            leaves_session_unchanged: only_reads || leaves_session_unchanged,
-            starts_stream: command == Some(WRITE_STREAM),
+            forwarded: Forwarded {
+                reattachable: values(message, REQUEST_OPTIONS).any(is_reattachable),
+                tags: tags(message),
+                only_reads,
+                leaves_session_unchanged: only_reads || leaves_session_unchanged,
+                starts_stream: command == Some(WRITE_STREAM),
+                ..Forwarded::default()
+            },
         }
     }
 
@@ -135,12 +132,7 @@ impl Execution {
         Self {
             code: shortened(&steps.code(), max_code_bytes),
             description: steps.description(),
-            kind: Kind::Work,
-            reattachable: false,
-            tags: Vec::new(),
-            only_reads: false,
-            leaves_session_unchanged: false,
-            starts_stream: false,
+            ..Self::default()
         }
     }
 }

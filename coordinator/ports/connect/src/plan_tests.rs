@@ -81,7 +81,7 @@ fn queries_and_writes_leave_their_session_unchanged() {
     for (numbers, text, expected) in cases {
         let execution = read(numbers, text.as_bytes());
         assert_eq!(
-            execution.leaves_session_unchanged, expected,
+            execution.forwarded.leaves_session_unchanged, expected,
             "{numbers:?} {text}"
         );
     }
@@ -265,7 +265,7 @@ fn a_compressed_plan_is_read_if_it_is_not_too_large() {
 #[test]
 fn options_and_tags_are_read() {
     let mut message = nested(&[REQUEST_OPTIONS, 2], b"");
-    assert!(!Execution::read(&message, 100).reattachable);
+    assert!(!Execution::read(&message, 100).forwarded.reattachable);
     let mut reattach = Vec::new();
     put_varint(&mut reattach, 1, 1);
     message.extend(nested(&[REQUEST_OPTIONS, 1], &reattach));
@@ -275,8 +275,8 @@ fn options_and_tags_are_read() {
         put_bytes(&mut message, TAGS, "é".as_bytes());
     }
     let execution = Execution::read(&message, 100);
-    assert!(execution.reattachable);
-    assert_eq!(execution.tags, ["é"; MAX_TAGS]);
+    assert!(execution.forwarded.reattachable);
+    assert_eq!(execution.forwarded.tags, ["é"; MAX_TAGS]);
 }
 
 #[test]

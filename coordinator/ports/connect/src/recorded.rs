@@ -109,7 +109,7 @@ impl Connect {
         {
             return Err(status::of_spark(&cannot_set(&pair.key)).into());
         }
-        let response = self.forward(call, message).await?;
+        let response = call.forward(message).await?;
         if is_change {
             self.note_state(call).await?;
         }
@@ -123,7 +123,7 @@ impl Connect {
             return Ok(());
         }
         let known = self.services.sessions.session_state(&upstream.id);
-        let spark = upstream.client.session(&upstream.incarnation);
+        let spark = upstream.spark();
         let changes = spark.state_changes(known.as_deref()).await;
         let changes = changes.map_err(|error| Status::unavailable(error.to_string()))?;
         if known.is_none_or(|known| known.last < changes.last) {

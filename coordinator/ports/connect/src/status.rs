@@ -116,8 +116,7 @@ pub(super) fn of_spark(error: &StatementError) -> Status {
         ("messageParameters", "{}".to_owned()),
     ];
     let metadata = metadata.map(|(name, value)| (name.to_owned(), value));
-    let mut details = ErrorDetails::new();
-    details.set_error_info(SQL_EXCEPTION, SPARK, HashMap::from(metadata));
+    let details = ErrorDetails::with_error_info(SQL_EXCEPTION, SPARK, HashMap::from(metadata));
     Status::with_error_details(Code::Internal, error.full_message(), details)
 }
 

@@ -5,9 +5,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions, supports_operation_status};
+use libra_actors::spark::{
+    Client, ClientOptions, SparkError, SparkSession, supports_operation_status,
+};
 use libra_front::Failure;
-use libra_proto::registry::{Incarnation, SessionRecord, SessionState, StatementRecord};
+use libra_proto::registry::{
+    Incarnation, SessionRecord, SessionState, SessionStateChange, StatementRecord,
+};
 use libra_proto::types::SessionId;
 use libra_service::{Caller, NewClientSession, client_session_id};
 use parking_lot::Mutex;
@@ -29,6 +33,7 @@ const MAX_CONCURRENT_ANALYSES: usize = 16;
 
 /// A client's Spark session, and the connection to its Spark server.
 pub(super) struct Upstream {
+    pub(super) services: Services,
     pub(super) id: SessionId,
     pub(super) user: String,
     pub(super) incarnation: Incarnation,
@@ -48,6 +53,30 @@ pub(super) struct Upstream {
 }
 
 impl Upstream {
+    pub(super) fn spark(&self) -> SparkSession {
+        self.client.session(&self.incarnation)
+    }
+
+    /// The statement of an operation of this session, if this node knows one.
+    pub(super) fn statement(&self, operation_id: &str) -> Option<Arc<StatementRecord>> {
+        self.services
+            .operations
+            .client_operation(&self.id, operation_id)
+    }
+
+    /// Whether the session is still in this Spark session.
+    pub(super) fn is_current(&self) -> bool {
+        self.services
+            .sessions
+            .is_client_session(&self.id, &self.incarnation)
+    }
+
+    /// Asks Spark for the changes of the session that the registry does not have.
+    pub(super) async fn state_changes(&self) -> Result<SessionStateChange, SparkError> {
+        let known = self.services.sessions.session_state(&self.id);
+        self.spark().state_changes(known.as_deref()).await
+    }
+
     pub(super) fn spark_user(&self) -> SparkUser<'_> {
         SparkUser {
             user_id: &self.incarnation.spark_user_id,
@@ -74,15 +103,14 @@ impl Upstream {
         response.map(|body| with_replaced_ids(body, self.replaced_ids.clone()))
     }
 
-    /// Whether a heartbeat is due, which tells the registry that the session is in use. If true, the caller must send
-    /// this heartbeat: the next one is due only after [`HEARTBEAT_INTERVAL`].
-    pub(super) fn needs_heartbeat(&self) -> bool {
+    /// Tells the registry that the session is in use, at most once in each [`HEARTBEAT_INTERVAL`].
+    pub(super) fn send_heartbeat(&self) {
         let mut last_heartbeat = self.last_heartbeat.lock();
-        let is_due = last_heartbeat.elapsed() > HEARTBEAT_INTERVAL;
-        if is_due {
+        if last_heartbeat.elapsed() > HEARTBEAT_INTERVAL {
             *last_heartbeat = Instant::now();
+            let (sessions, id) = (self.services.sessions.clone(), self.id.clone());
+            tokio::spawn(async move { sessions.touch_client_session(&id).await });
         }
-        is_due
     }
 }
 
@@ -117,11 +145,7 @@ impl Upstreams {
             return self.connect(id, &earlier, &ids.session_id);
         }
         let open = self.open.lock().get(&id).cloned();
-        let open = open.filter(|it| {
-            self.services
-                .sessions
-                .is_client_session(&id, &it.incarnation)
-        });
+        let open = open.filter(|it| it.is_current());
         let upstream = if let Some(upstream) = open {
             *upstream.last_used.lock() = Instant::now();
             upstream
@@ -208,6 +232,7 @@ impl Upstreams {
             ReplacedId::new(&incarnation.server_side_session_id, &known),
         ];
         Ok(Arc::new(Upstream {
+            services: self.services.clone(),
             id,
             public_server_session_id: known,
             replaced_ids: replaced.into_iter().flatten().collect(),

@@ -29,17 +29,11 @@ pub struct ClientOperation {
     /// The SQL text, or a short description of the operation.
     pub code: String,
     pub description: Option<String>,
-    pub reattachable: bool,
-    /// Tags by which the client can interrupt the operation.
-    pub tags: Vec<String>,
+    /// What the client's request says. The service adds this node.
+    pub forwarded: Forwarded,
     /// Tags of the statement, for lists and for its usage.
     pub statement_tags: Vec<String>,
-    /// True if the operation is known to change nothing. False = not known.
-    pub only_reads: bool,
-    /// Whether the operation cannot change the state of its session.
-    pub leaves_session_unchanged: bool,
-    /// True if the operation starts a streaming query, which continues after the operation and its client have ended.
-    pub starts_stream: bool,
+
     /// Error from Spark's analysis of the operation. An operation with such an error takes no slot.
     pub failed: Option<StatementError>,
 }
@@ -139,15 +133,9 @@ impl OperationService {
             sender: caller.identity().map(|it| Box::new(it.to_use())),
             failed: operation.failed.map(Box::new),
             forwarded: Some(Box::new(Forwarded {
-                reattachable: operation.reattachable,
                 node_id: self.core.options.node_id.0,
                 boot_id: process.boot_id(),
-                left_at_ms: 0,
-                tags: operation.tags,
-                only_reads: operation.only_reads,
-                leaves_session_unchanged: operation.leaves_session_unchanged,
-                starts_stream: operation.starts_stream,
-                ..Forwarded::default()
+                ..operation.forwarded
             })),
             ..Submit::default()
         };
