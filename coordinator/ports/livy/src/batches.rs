@@ -17,7 +17,7 @@ use crate::body::Body;
 use crate::call::Call;
 use crate::logs::{Logs, Page};
 use crate::refusal::Refusal;
-use crate::request::{IdOrName, NewBatch, Window};
+use crate::request::{IdOrName, NewBatch, Window, invalid_request};
 
 /// How long an ended batch stays in the list. The oldest batch comes first, so old ones would push the others off the
 /// first page. Livy forgets a batch after 10 minutes.
@@ -33,7 +33,7 @@ pub(crate) async fn create(call: Call, Body(body): Body<NewBatch>) -> Result<Res
     let call = call.for_proxy_user(resources.proxy_user.as_deref()).await?;
     let Some(file) = body.file.filter(|file| !file.is_empty()) else {
         let message = "Rejected, Reason: requirement failed: File is required.";
-        return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
+        return Err(invalid_request(message).into());
     };
     let args = body.args.unwrap_or_default();
     let request = SubmitBatchRequest {
@@ -72,12 +72,8 @@ pub(crate) async fn list(call: Call, Query(window): Query<Window>) -> Result<Jso
         .batches
         .recent_batches(&call.caller, LISTED_AFTER_END)
         .await?;
-    let total = recent.len();
-    let wanted = window.of(recent, Window::DEFAULT_SIZE);
-    let batches: Vec<Value> = wanted.map(|it| view(&Batch::of(&it), Vec::new())).collect();
-    let from = window.start().unwrap_or(0);
     Ok(Json(
-        json!({"from": from, "total": total, "sessions": batches}),
+        window.list(recent, |it| view(&Batch::of(it), Vec::new())),
     ))
 }
 
@@ -87,13 +83,7 @@ pub(crate) async fn show(
     Path(named): Path<IdOrName>,
 ) -> Result<Json<Value>, Refusal> {
     let batch = find(&call, &named).await?;
-    let page = logs.page(
-        &call,
-        BatchId(batch.number()),
-        None,
-        SHOWN_LINES,
-        end_of(&batch),
-    );
+    let page = logs.page(&call, &batch, None, SHOWN_LINES);
     // Without the log, the answer is still useful.
     let lines = page.await.unwrap_or_default().lines;
     Ok(Json(view(&batch, lines)))
@@ -114,7 +104,7 @@ pub(crate) async fn log(
 ) -> Result<Json<Value>, Refusal> {
     let batch = find(&call, &named).await?;
     let (from, size) = (wanted.start(), wanted.size());
-    let page = logs.page(&call, BatchId(batch.number()), from, size, end_of(&batch));
+    let page = logs.page(&call, &batch, from, size);
     let page = match page.await {
         // Airflow fails a task whose log cannot be read or is deleted, even if its batch has succeeded.
         Err(error) if error.code.kind().status >= 500 || error.code == ErrorCode::ResultExpired => {
@@ -185,15 +175,6 @@ async fn newest_with_name(call: &Call, name: &str) -> Result<Option<u64>, Servic
         }
     }
     Ok(None)
-}
-
-/// Why a batch has failed, as the last line of its log: Airflow shows nothing else.
-fn end_of(batch: &Batch) -> Option<String> {
-    let error = batch.error.as_ref()?;
-    // The other lines are the end of the log itself.
-    let reason = error.message.lines().next().unwrap_or_default();
-    let reason = reason.trim_end_matches(':');
-    Some(format!("[{}] {reason}", error.error_class))
 }
 
 fn label(state: BatchState) -> &'static str {

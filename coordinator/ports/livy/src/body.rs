@@ -2,11 +2,12 @@
 
 use axum::extract::{FromRequest, Request};
 use libra_front::read_body;
-use libra_service::{ErrorCode, ServiceError};
+use libra_service::ServiceError;
 use serde::de::DeserializeOwned;
 
 use crate::call::Call;
 use crate::refusal::Refusal;
+use crate::request::invalid_request;
 
 /// A JSON body. Clients do not always send a Content-Type, so it is not checked.
 pub(crate) struct Body<T>(pub(crate) T);
@@ -23,7 +24,7 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for Body<T> {
         let bytes = read_body(body, core.holder(call.caller.identity()), limit).await?;
         let value = serde_json::from_slice(&bytes).map_err(|error| {
             let message = format!("the body is not valid: {error}");
-            ServiceError::new(ErrorCode::InvalidRequest, message)
+            invalid_request(message)
         })?;
         Ok(Self(value))
     }

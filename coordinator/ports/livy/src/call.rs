@@ -15,11 +15,12 @@ use libra_front::{
     named_pool, named_user, proxied_user, statement_tags, wants_reuse, with_leader_wait,
 };
 use libra_proto::types::{BatchId, JobId};
-use libra_service::{Caller, Created, Credentials, ErrorCode, Limit, ServiceError, bearer_token};
+use libra_service::{Caller, Created, Credentials, Limit, ServiceError, bearer_token};
 
 use crate::Services;
 use crate::numbers::prefix_of;
 use crate::refusal::Refusal;
+use crate::request::invalid_request;
 
 /// An authenticated request.
 #[derive(Clone, FromRequestParts)]
@@ -88,7 +89,7 @@ pub(crate) async fn around(
     let response = if response.status().is_client_error() && !has_reason {
         // axum has refused the path or the query, with an answer that is not JSON.
         let message = "a number in the path or the query is not valid";
-        Refusal::from(ServiceError::new(ErrorCode::InvalidRequest, message)).into_response()
+        Refusal::from(invalid_request(message)).into_response()
     } else {
         response
     };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
+use libra_api::Batch;
 use libra_proto::types::BatchId;
 use libra_service::ServiceError;
 use parking_lot::Mutex;
@@ -31,15 +32,15 @@ pub(crate) struct Page {
 
 impl Logs {
     /// Reads up to `size` lines, starting at line `from`. Without `from`, reads the last lines. A negative `size` means
-    /// the maximum page size. `last` is shown as the last line of the log.
+    /// the maximum page size.
     pub(crate) async fn page(
         &self,
         call: &Call,
-        batch: BatchId,
+        batch: &Batch,
         from: Option<u64>,
         size: i64,
-        last: Option<String>,
     ) -> Result<Page, ServiceError> {
+        let (last, batch) = (end_of(batch), BatchId(batch.number()));
         let index = self.index(call, batch).await?;
         let total = index.lines() + u64::from(last.is_some());
         let (from, end) = range(total, from, size);
@@ -99,4 +100,13 @@ impl Logs {
         }
         Ok(index)
     }
+}
+
+/// Why a batch has failed, as the last line of its log: Airflow shows nothing else.
+fn end_of(batch: &Batch) -> Option<String> {
+    let error = batch.error.as_ref()?;
+    // The other lines are the end of the log itself.
+    let reason = error.message.lines().next().unwrap_or_default();
+    let reason = reason.trim_end_matches(':');
+    Some(format!("[{}] {reason}", error.error_class))
 }

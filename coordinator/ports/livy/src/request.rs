@@ -8,7 +8,7 @@ use std::fmt;
 use libra_front::gateway_keys::{Meaning, check_same_user, plain_key};
 use libra_service::{ErrorCode, ServiceError};
 use serde::Deserialize;
-use serde_json::{Number, Value};
+use serde_json::{Number, Value, json};
 
 /// A text, a number or a boolean. Airflow sends what its user wrote, for example `"executorCores": "2"` beside
 /// `"driverCores": 1`.
@@ -65,7 +65,7 @@ pub(crate) struct Window {
 
 impl Window {
     /// The size of a page if the request has none. Also Livy's default.
-    pub(crate) const DEFAULT_SIZE: i64 = 100;
+    const DEFAULT_SIZE: i64 = 100;
 
     /// The first position, from 0; `None` if the request has none, or a negative one.
     pub(crate) fn start(self) -> Option<u64> {
@@ -76,12 +76,26 @@ impl Window {
         self.size.unwrap_or(Self::DEFAULT_SIZE)
     }
 
+    /// The response to a request for a list. Livy calls batches sessions too.
+    pub(crate) fn list<T>(self, all: Vec<T>, view: impl Fn(&T) -> Value) -> Value {
+        let total = all.len();
+        let views: Vec<_> = self
+            .of(all, Self::DEFAULT_SIZE)
+            .map(|it| view(&it))
+            .collect();
+        json!({"from": self.start().unwrap_or(0), "total": total, "sessions": views})
+    }
+
     /// The wanted items of a list. A negative size means all.
     pub(crate) fn of<T>(self, items: Vec<T>, default_size: i64) -> impl Iterator<Item = T> {
         let from = usize::try_from(self.start().unwrap_or(0)).unwrap_or(usize::MAX);
         let size = usize::try_from(self.size.unwrap_or(default_size)).unwrap_or(usize::MAX);
         items.into_iter().skip(from).take(size)
     }
+}
+
+pub(crate) fn invalid_request(message: impl Into<String>) -> ServiceError {
+    ServiceError::new(ErrorCode::InvalidRequest, message)
 }
 
 /// The fields that sessions and batches have in common.
@@ -158,7 +172,7 @@ impl OtherFields {
         let name: String = name.chars().take(120).collect();
         let message =
             format!("the body has the field `{name}`, which Livy's API does not have here");
-        Err(ServiceError::new(ErrorCode::InvalidRequest, message))
+        Err(invalid_request(message))
     }
 }
 

@@ -19,7 +19,7 @@ use crate::call::Call;
 use crate::lines::range;
 use crate::numbers::{new_number, number_of, prefix_of, uuid_of};
 use crate::refusal::Refusal;
-use crate::request::{IdOrName, NewSession, Window};
+use crate::request::{IdOrName, NewSession, Window, invalid_request};
 
 const MAX_NAME_BYTES: usize = 256;
 
@@ -155,7 +155,7 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
         let message = format!(
             "sessions run SQL only, but the kind is `{kind}`: use the kind `sql`, or a batch for a program"
         );
-        return Err(ServiceError::new(ErrorCode::InvalidRequest, message));
+        return Err(invalid_request(message));
     }
     let resources = &body.resources;
     if let Some(name) = resources
@@ -167,7 +167,7 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
             "`name` has {} bytes, at most {MAX_NAME_BYTES} are allowed",
             name.len()
         );
-        return Err(ServiceError::new(ErrorCode::InvalidRequest, message));
+        return Err(invalid_request(message));
     }
     let files = [
         ("jars", &resources.jars),
@@ -183,7 +183,7 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
             let message = format!(
                 "a SQL session has no `{field}`: run the statement ADD JAR, or use a batch"
             );
-            Err(ServiceError::new(ErrorCode::InvalidRequest, message))
+            Err(invalid_request(message))
         }
         None => Ok(()),
     }
@@ -193,12 +193,7 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
 pub(crate) async fn list(call: Call, Query(window): Query<Window>) -> Result<Json<Value>, Refusal> {
     let mut sessions = visible(&call).await?;
     sessions.retain(|it| is_own(&call, &it.record));
-    let (from, total) = (window.start().unwrap_or(0), sessions.len());
-    let wanted = window.of(sessions, Window::DEFAULT_SIZE);
-    let views: Vec<Value> = wanted.map(|it| view(&it)).collect();
-    Ok(Json(
-        json!({"from": from, "total": total, "sessions": views}),
-    ))
+    Ok(Json(window.list(sessions, view)))
 }
 
 pub(crate) async fn log(

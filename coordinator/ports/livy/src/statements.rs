@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::body::Body;
 use crate::call::Call;
 use crate::refusal::Refusal;
-use crate::request::{IdOrName, NewStatement, Window};
+use crate::request::{IdOrName, NewStatement, Window, invalid_request};
 use crate::rows::Table;
 use crate::{rows, sessions};
 
@@ -41,7 +41,7 @@ pub(crate) async fn run(
     body.other.check(&[])?;
     if let Some(kind) = body.kind.filter(|kind| kind != "sql") {
         let message = format!("sessions run SQL only, but the statement has the kind `{kind}`");
-        return Err(ServiceError::new(ErrorCode::InvalidRequest, message).into());
+        return Err(invalid_request(message).into());
     }
     let session = sessions::find(&call, &named).await?;
     let record = &session.record;
@@ -55,7 +55,7 @@ pub(crate) async fn run(
     // After a change of team, the session goes on in the new default pool.
     let of_session = of_session.filter(|pool| call.services.pools.may_use_pool(&call.caller, pool));
     let submission = Submission {
-        session: session_id(&record.session_id)?,
+        session: record.session_id.parse().map_err(ServiceError::internal)?,
         request: SubmitRequest {
             code: body.code,
             pool: Some(call.pool(of_session)),
@@ -136,7 +136,15 @@ pub(crate) async fn list(
     Query(ListOrder { order }): Query<ListOrder>,
 ) -> Result<Json<List>, Refusal> {
     let session = sessions::find(&call, &named).await?;
-    let mut all = newest(&call, session_id(&session.record.session_id)?).await?;
+    let mut all = newest(
+        &call,
+        session
+            .record
+            .session_id
+            .parse()
+            .map_err(ServiceError::internal)?,
+    )
+    .await?;
     if !order.is_some_and(|it| it.trim().eq_ignore_ascii_case("desc")) {
         all.reverse();
     }
@@ -213,11 +221,6 @@ pub(crate) async fn cancel(
         .cancel(&call.caller, found.job(), None)
         .await?;
     Ok(Json(json!({"msg": "canceled"})))
-}
-
-fn session_id(id: &str) -> Result<SessionId, ServiceError> {
-    id.parse()
-        .map_err(|_| ServiceError::internal("a session has no valid id"))
 }
 
 /// Finds a statement that belongs to this Livy session.
