@@ -506,7 +506,6 @@ impl Call {
     /// the request starts, if any.
     pub(super) async fn send(
         &self,
-
         parts: Vec<Bytes>,
         pool: Option<&str>,
     ) -> Result<http::Response<Body>, Failure> {

@@ -203,7 +203,6 @@ impl Connect {
             description: execution.description,
             forwarded: execution.forwarded,
             statement_tags: statement_tags(&call.headers),
-
             failed: None,
         })
     }

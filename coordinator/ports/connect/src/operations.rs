@@ -274,7 +274,6 @@ pub(super) async fn note_changes(record: &StatementRecord, upstream: &Upstream) 
     if !upstream.keeps_state || forwarded.is_some_and(|it| it.leaves_session_unchanged) {
         return;
     }
-
     // After an error, the next statement that changes the session reports these changes too.
     if let Ok(changes) = upstream.state_changes().await {
         upstream

@@ -22,7 +22,7 @@ use super::tls::{Connections, Peer};
 const HTTP2_MAX_HEADER_BYTES: u32 = 256 << 10;
 
 /// Serves `routes` until `closing` is cancelled, then waits for the open calls. `server` has the port's settings for
-/// HTTP/2. Each call gets the [`Peer`](super::tls::Peer) of its connection as an extension.
+/// HTTP/2. Each call gets the [`Peer`] of its connection as an extension.
 ///
 /// The server refuses a call if its headers have more than `header_bytes` bytes.
 pub fn serve_grpc(

@@ -136,15 +136,8 @@ pub(crate) async fn list(
     Query(ListOrder { order }): Query<ListOrder>,
 ) -> Result<Json<List>, Refusal> {
     let session = sessions::find(&call, &named).await?;
-    let mut all = newest(
-        &call,
-        session
-            .record
-            .session_id
-            .parse()
-            .map_err(ServiceError::internal)?,
-    )
-    .await?;
+    let id = session.record.session_id.parse();
+    let mut all = newest(&call, id.map_err(ServiceError::internal)?).await?;
     if !order.is_some_and(|it| it.trim().eq_ignore_ascii_case("desc")) {
         all.reverse();
     }

@@ -45,7 +45,11 @@ struct PeerCertificate {
 impl Peer {
     /// The client that has sent a request.
     pub fn of(request: &http::request::Parts) -> Self {
-        request.extensions.get().cloned().unwrap_or_default()
+        request
+            .extensions
+            .get::<Self>()
+            .cloned()
+            .unwrap_or_default()
     }
 
     pub(super) fn new(
@@ -67,7 +71,6 @@ impl Peer {
             address: Some(address),
             has_tls: tls.is_some(),
             connection: Uuid::new_v4(),
-
             certificate,
             permit: Arc::downgrade(permit),
             ..Self::default()
