@@ -30,7 +30,7 @@ use tonic::body::Body;
 use super::frames::{Messages, body_of, one_message, with_prefix};
 use super::operations::{OperationStream, Operations, is_reattachable};
 use super::parked;
-use super::reads::copied_to;
+use super::reads::{copied_to, is_valid_upload};
 use super::request::{Defaults, EXECUTE_PLAN, Method, RequestIds, replace_user};
 use super::status::{malformed, session_moves};
 use super::upstreams::{Upstream, Upstreams};
@@ -377,6 +377,9 @@ impl Connect {
             let Some(message) = next else {
                 return Ok(None);
             };
+            if !is_valid_upload(&message) {
+                return Err(malformed(()));
+            }
             if !may_copy && copied_to(&message).is_some() {
                 return Err(Status::invalid_argument(
                     "a copy to a file system needs a call of its own",

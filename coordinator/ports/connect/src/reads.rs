@@ -230,6 +230,16 @@ pub(super) fn copied_to(request: &[u8]) -> Option<String> {
     Some(String::from_utf8_lossy(path).into_owned())
 }
 
+/// Whether [`copied_to`] sees all artifacts of this upload. Spark skips some fields that Libra cannot decode.
+pub(super) fn is_valid_upload(request: &[u8]) -> bool {
+    let is_valid = |artifact: &[u8]| all_fields(artifact, |_, _| true);
+    all_fields(request, |number, value| match number {
+        3 => all_fields(value, |number, value| number != 1 || is_valid(value)),
+        4 => is_valid(value),
+        _ => true,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::wire::tests::with_random_bytes;
@@ -353,5 +363,14 @@ mod tests {
         let two = [batch(b"files/a"), batch(b"forward_to_fs/data/a.csv")].concat();
         assert_eq!(copied_to(&two), copied);
         assert_eq!(copied_to(&batch(b"files/forward_to_fs/a")), None);
+    }
+
+    #[test]
+    fn an_upload_with_a_malformed_artifact_is_not_valid() {
+        let whole = field(1, b"jars/a.jar");
+        for (artifact, is_valid) in [(&whole[..], true), (&whole[..5], false)] {
+            assert_eq!(is_valid_upload(&field(4, artifact)), is_valid);
+            assert_eq!(is_valid_upload(&field(3, &field(1, artifact))), is_valid);
+        }
     }
 }
