@@ -45,12 +45,14 @@ const IN_REST: &[(&str, &str)] = &[
     ("HandOverResponse", "HandedOver"),
     ("ListGroupsResponse", "GroupList"),
     ("ListServerGroupsResponse", "ServerGroupList"),
+    ("ListSettingsResponse", "SettingList"),
     ("ListUsersResponse", "UserList"),
     ("ReplaceServersResponse", "Replacement"),
     ("Server", "Server"),
     ("ServerGroup", "ServerGroup"),
     ("ServerGroupChange", "ServerGroupChange"),
     ("ServerGroupSample", "ServerGroupSample"),
+    ("Setting", "Setting"),
     ("User", "User"),
     ("UserWork", "UserWork"),
 ];
@@ -67,6 +69,7 @@ const OPTIONAL_IN_REST: &[&str] = &[
     "Server.ui_url",
     "Server.waits_for",
     "ServerGroupChange.server",
+    "Setting.file",
     "User.disabled_at_ms",
     "User.disabled_by",
     "User.external_seen_at_ms",
@@ -107,7 +110,18 @@ const EXCEPTIONS: &[(&str, &str)] = &[
         "Server.since_ms",
         r#"rename = "since", serialize_with = "crate::json::time""#,
     ),
-    ("Setting.default_value", r#"rename = "default""#),
+    (
+        "Setting.default_value",
+        r#"rename = "default", serialize_with = "crate::json::setting""#,
+    ),
+    (
+        "Setting.file",
+        r#"serialize_with = "crate::json::setting_if_set""#,
+    ),
+    (
+        "Setting.value",
+        r#"serialize_with = "crate::json::setting""#,
+    ),
     (
         "Statement.owner_node",
         r#"serialize_with = "crate::json::known""#,
@@ -191,6 +205,9 @@ fn message_as_json(path: &str, message: &DescriptorProto, mut builder: Builder) 
             let shown_as = match form {
                 Some(form) if form.contains("json::time") => {
                     "value_type = String, format = DateTime,"
+                }
+                Some(form) if form.contains("json::setting") => {
+                    "schema_with = crate::json::setting_schema,"
                 }
                 _ if field.r#type() == Type::Enum => "value_type = String,",
                 _ => "",

@@ -3,6 +3,7 @@
 
 use chrono::{DateTime, SecondsFormat};
 use serde::{Serialize, Serializer};
+use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Schema, Type};
 
 /// Converts milliseconds since the Unix epoch to RFC 3339 in UTC. 0 means that a time is not set, and gives `None`.
 pub fn rfc3339(millis: u64) -> Option<String> {
@@ -30,6 +31,27 @@ pub(crate) fn has_next<S: Serializer>(next: &str, serializer: S) -> Result<S::Ok
     serializer.serialize_bool(!next.is_empty())
 }
 
+/// Writes the value of a setting: as a number if the text is one.
+pub(crate) fn setting<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    match text.parse::<serde_json::Number>() {
+        Ok(number) => number.serialize(serializer),
+        Err(_) => text.serialize(serializer),
+    }
+}
+
+pub(crate) fn setting_if_set<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    match text {
+        "" => serializer.serialize_none(),
+        text => setting(text, serializer),
+    }
+}
+
+pub(crate) fn setting_schema() -> Schema {
+    let [number, text] =
+        [Type::Number, Type::String].map(|it| ObjectBuilder::new().schema_type(it));
+    Schema::OneOf(OneOfBuilder::new().item(number).item(text).build())
+}
+
 pub(crate) fn hash<S: Serializer>(hash: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     let digits = (*hash != 0).then(|| format!("{hash:016x}"));
     digits.serialize(serializer)
@@ -47,6 +69,16 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numeric_settings_are_written_as_numbers() {
+        let written = ["50", "0.5", "4MiB", ""]
+            .map(|it| setting_if_set(it, serde_json::value::Serializer).unwrap());
+        assert_eq!(
+            serde_json::to_string(&written).unwrap(),
+            r#"[50,0.5,"4MiB",null]"#
+        );
+    }
 
     #[test]
     fn a_time_is_written_in_utc_and_none_is_none() {

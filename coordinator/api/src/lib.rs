@@ -1,5 +1,5 @@
 //! Request and response bodies of the REST API. The server, `libra sql`, `libra top` and the tests share these types.
-//! For users, groups and server groups, REST answers with the messages of [`libra_proto::admin`].
+//! For users, groups, server groups and settings, REST answers with the messages of [`libra_proto::admin`].
 //! [`http_client`] is here because both the server and the command line need it.
 //!
 //! **Invariant:** nothing in this crate reads a clock, the registry or a file. Equal records of the registry give
@@ -47,7 +47,7 @@ pub use rights::{Grant, GrantList, Granted, Reason, ReasonKind, RightRequest, Ri
 pub use session::{
     ActiveStatement, Move, MoveBlocker, Owner, Reset, Session, SessionList, StatementCounts,
 };
-pub use setting::{ChangeSettingsRequest, Setting, SettingList};
+pub use setting::ChangeSettingsRequest;
 pub use size::{readable_bytes, readable_count, readable_duration};
 pub use statement::{Error, Progress, QueryContext, Statement, WaitingFor, Written};
 pub use statement_list::StatementList;

@@ -1,74 +1,13 @@
-//! API types of settings that apply to the whole cluster.
+//! The request that changes settings of the cluster.
 
 use std::fmt;
 
-use libra_proto::admin;
 use serde::de::{MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use utoipa::PartialSchema;
+use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
-use utoipa::openapi::{RefOr, schema::OneOfBuilder};
-
-/// A setting that applies to the whole cluster.
-#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct Setting {
-    /// The setting's name: its key in application.yml without `libra.` or `spark.config.`.
-    #[schema(example = "session.max-sessions")]
-    pub name: String,
-    /// The current value, which all nodes use.
-    #[schema(schema_with = value_schema)]
-    pub value: Value,
-    /// The default value.
-    #[schema(schema_with = value_schema)]
-    pub default: Value,
-    /// The value in the configuration of the node that answers the request. Missing if that configuration does not set
-    /// the key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(schema_with = value_schema, required = false)]
-    pub file: Option<Value>,
-    /// The meaning of the setting, with its unit.
-    #[serde(default)]
-    #[schema(example = "Maximum number of statements that run at once on one Spark endpoint")]
-    pub description: String,
-    /// The allowed values, in words.
-    #[serde(default)]
-    #[schema(example = "a whole number from 1 to 100000")]
-    pub allowed: String,
-}
-
-/// All settings of the cluster.
-#[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct SettingList {
-    /// The settings.
-    pub settings: Vec<Setting>,
-}
-
-impl From<&admin::Setting> for Setting {
-    fn from(setting: &admin::Setting) -> Self {
-        Self {
-            name: setting.name.clone(),
-            value: to_json(&setting.value),
-            default: to_json(&setting.default_value),
-            file: (!setting.file.is_empty()).then(|| to_json(&setting.file)),
-            description: setting.description.clone(),
-            allowed: setting.allowed.clone(),
-        }
-    }
-}
-
-/// Converts the value of a setting to a JSON number if the text is a number, else to a JSON string.
-fn to_json(text: &str) -> Value {
-    let number = text.parse::<serde_json::Number>();
-    number.map_or_else(|_| Value::from(text), Value::Number)
-}
-
-fn value_schema() -> RefOr<Schema> {
-    let number = ObjectBuilder::new().schema_type(Type::Number);
-    let text = ObjectBuilder::new().schema_type(Type::String);
-    let either = OneOfBuilder::new().item(number).item(text);
-    RefOr::T(Schema::OneOf(either.build()))
-}
 
 /// Request body that changes settings: pairs of a setting's name and its new value. Null, here `None`, resets the
 /// setting to its default.
@@ -130,8 +69,6 @@ impl utoipa::ToSchema for ChangeSettingsRequest {}
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -153,14 +90,6 @@ mod tests {
                 ("f", Some("[1]")),
                 ("a", Some("51")),
             ]
-        );
-    }
-
-    #[test]
-    fn numbers_are_shown_as_numbers() {
-        assert_eq!(
-            ["50", "0.5", "4MiB", "FAIR"].map(to_json),
-            [json!(50), json!(0.5), json!("4MiB"), json!("FAIR")]
         );
     }
 }

@@ -233,7 +233,7 @@ async fn check_settings_change(cluster: &Cluster) -> Result<()> {
             let found = settings
                 .iter()
                 .find(|it| it["name"] == "session.max-sessions");
-            Ok(found.is_some_and(|it| it["value"] == "2" && it["file"] == "20"))
+            Ok(found.is_some_and(|it| it["value"] == 2 && it["file"] == 20))
         })
         .await?;
     }
