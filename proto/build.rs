@@ -41,8 +41,10 @@ const IN_REST: &[(&str, &str)] = &[
     ("ChangeUserResponse", "UserChange"),
     ("ExternalMember", "ExternalMember"),
     ("FailedStarts", "FailedStarts"),
+    ("Grant", "Grant"),
     ("Group", "Group"),
     ("HandOverResponse", "HandedOver"),
+    ("ListGrantsResponse", "GrantList"),
     ("ListGroupsResponse", "GroupList"),
     ("ListServerGroupsResponse", "ServerGroupList"),
     ("ListSettingsResponse", "SettingList"),
@@ -60,6 +62,9 @@ const IN_REST: &[(&str, &str)] = &[
 /// The texts and times of these messages that can be without a value.
 const OPTIONAL_IN_REST: &[&str] = &[
     "ExternalMember.seen_at_ms",
+    "Grant.by",
+    "Grant.object",
+    "Grant.warning",
     "Group.role",
     "Server.app_id",
     "Server.location",

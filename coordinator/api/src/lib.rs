@@ -1,5 +1,5 @@
 //! Request and response bodies of the REST API. The server, `libra sql`, `libra top` and the tests share these types.
-//! For users, groups, server groups and settings, REST answers with the messages of [`libra_proto::admin`].
+//! For users, groups, server groups, grants and settings, REST answers with the messages of [`libra_proto::admin`].
 //! [`http_client`] is here because both the server and the command line need it.
 //!
 //! **Invariant:** nothing in this crate reads a clock, the registry or a file. Equal records of the registry give
@@ -43,7 +43,7 @@ pub use problem::{Allowed, FieldError, Problem};
 pub use profile::{PlanOperator, PlanStep, Profile, SparkStage, StageTask};
 pub use request::{CreateSessionRequest, HandOverRequest, SubmitRequest};
 pub use result::{Column, ResultPage, Rows, StatementResult};
-pub use rights::{Grant, GrantList, Granted, Reason, ReasonKind, RightRequest, RightsOfUser};
+pub use rights::{Granted, Reason, ReasonKind, RightRequest, RightsOfUser};
 pub use session::{
     ActiveStatement, Move, MoveBlocker, Owner, Reset, Session, SessionList, StatementCounts,
 };

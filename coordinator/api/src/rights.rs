@@ -1,40 +1,6 @@
 //! API types of rights on tables.
 
-use libra_proto::registry::GrantRecord;
 use serde::{Deserialize, Serialize};
-
-use crate::Timestamp;
-
-/// A right that somebody has on an object.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct Grant {
-    /// The right: `SELECT`, `MODIFY`, `CREATE`, `OWN`, `PATH` or `CODE`.
-    #[schema(example = "SELECT")]
-    pub right: String,
-    /// `catalog`, `catalog.schema`, `catalog.schema.table` or a path. Missing for `CODE`.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    #[schema(example = "spark_catalog.sales.orders")]
-    pub object: String,
-    /// `user:NAME`, `group:NAME` or `everyone`.
-    #[schema(example = "group:analysts")]
-    pub to: String,
-    /// When the right was granted, or was first missing.
-    pub at: Timestamp,
-    /// The user who granted it. Missing if nobody has.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    #[schema(example = "alice")]
-    pub by: String,
-    /// Why the grant probably helps nobody. Missing if Libra knows its user or group.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
-}
-
-/// A list of grants.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct GrantList {
-    /// The grants, sorted by right, object and name.
-    pub grants: Vec<Grant>,
-}
 
 /// A right to grant or to revoke.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -121,18 +87,4 @@ pub enum ReasonKind {
     Grant,
     /// A grant to one of the user's groups.
     Group,
-}
-
-impl Grant {
-    pub fn new(record: &GrantRecord, warning: Option<String>) -> Self {
-        let grant = record.grant.clone().unwrap_or_default();
-        Self {
-            right: grant.right().label().to_owned(),
-            object: grant.full_name(),
-            to: grant.principal(),
-            at: Timestamp::at(record.at_ms),
-            by: record.by.clone(),
-            warning,
-        }
-    }
 }

@@ -149,7 +149,7 @@ impl Printable for Missing {
 
 /// The command that grants a missing right.
 fn command_for(grant: &Grant) -> String {
-    let object = match grant.on.as_str() {
+    let object = match grant.object.as_str() {
         "" => String::new(),
         object => format!(" {}", quoted(object)),
     };
@@ -172,7 +172,7 @@ impl Printable for ListGrantsResponse {
         let row = |grant: &Grant| {
             vec![
                 ("RIGHT", Cell::key(&grant.right)),
-                ("ON", Cell::text(&grant.on)),
+                ("ON", Cell::text(&grant.object)),
                 ("TO", Cell::text(&grant.to)),
                 ("GRANTED", Cell::text(or_empty(rfc3339(grant.at_ms)))),
                 ("BY", Cell::text(&grant.by).optional()),
@@ -194,7 +194,7 @@ mod tests {
     fn missing_rights_are_commands_to_paste() {
         let grant = |right: &str, on: &str, to: &str| Grant {
             right: right.to_owned(),
-            on: on.to_owned(),
+            object: on.to_owned(),
             to: to.to_owned(),
             ..Grant::default()
         };

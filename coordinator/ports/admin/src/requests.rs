@@ -402,7 +402,7 @@ impl AdminService {
             object: request.object.as_deref().map(|it| (it, Naming::Sql)),
         };
         let grants = self.services.rights.grants(caller, filter).await?;
-        let grants = grants.into_iter().map(responses::grant).collect();
+        let grants = grants.into_iter().map(|it| it.view(Naming::Sql)).collect();
         Ok(ListGrantsResponse { grants })
     }
 

@@ -1,13 +1,13 @@
 //! Converts the service's snapshots to protobuf messages.
 
 use libra_proto::admin::{
-    CancelledStatement, Grant, Pool, Session, SessionReset, Statement, StatementError,
-    StatementResult, StatementState,
+    CancelledStatement, Pool, Session, SessionReset, Statement, StatementError, StatementResult,
+    StatementState,
 };
 use libra_proto::registry::{self, ResultManifest};
 use libra_proto::secrets;
 use libra_proto::types::JobId;
-use libra_service::{CancelOutcome, ListedGrant, PoolSnapshot, SessionSnapshot, StatementSnapshot};
+use libra_service::{CancelOutcome, PoolSnapshot, SessionSnapshot, StatementSnapshot};
 
 use crate::Services;
 
@@ -58,18 +58,6 @@ fn error(error: &registry::StatementError) -> StatementError {
         error_class: error.error_class.clone(),
         sql_state: error.sql_state.clone(),
         message: secrets::redact(&error.message).into_owned(),
-    }
-}
-
-pub(super) fn grant(ListedGrant { record, warning }: ListedGrant) -> Grant {
-    let grant = record.grant.unwrap_or_default();
-    Grant {
-        right: grant.right().label().to_owned(),
-        on: grant.object(),
-        to: grant.to,
-        at_ms: record.at_ms,
-        by: record.by,
-        warning: warning.unwrap_or_default(),
     }
 }
 

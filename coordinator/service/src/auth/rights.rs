@@ -8,6 +8,7 @@ use libra_actors::spark::{
     CatalogObject, Client, ClientOptions, GrantAnswer, GrantMessage, GrantRequest,
 };
 use libra_config::{Launch, Manager, why_locked};
+use libra_proto::admin;
 use libra_proto::registry::{
     ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
     command,
@@ -43,6 +44,25 @@ pub struct ListedGrant {
     pub record: GrantRecord,
     /// Why the grant probably helps nobody. `None` if Libra knows its user or group.
     pub warning: Option<String>,
+}
+
+impl ListedGrant {
+    /// The grant as the APIs show it, with its object and grantee in the given naming.
+    pub fn view(self, naming: Naming) -> admin::Grant {
+        let grant = self.record.grant.unwrap_or_default();
+        let (object, to) = match naming {
+            Naming::Sql => (grant.object(), grant.to.clone()),
+            Naming::Full => (grant.full_name(), grant.principal()),
+        };
+        admin::Grant {
+            right: grant.right().label().to_owned(),
+            object,
+            to,
+            at_ms: self.record.at_ms,
+            by: self.record.by,
+            warning: self.warning.unwrap_or_default(),
+        }
+    }
 }
 
 /// What a call of [`RightsService::change_rights`] has done.

@@ -4,12 +4,14 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode};
-use libra_api::{Grant, GrantList, Granted, RightRequest, RightsOfUser};
+use libra_api::{Granted, RightRequest, RightsOfUser};
+use libra_proto::admin::ListGrantsResponse;
 use libra_proto::registry::GrantChange;
 use libra_proto::types::Naming;
 use libra_service::{ALL, GrantFilter, GrantOutcome, RightsQuestion, parse_grants};
 
 use super::Head;
+use super::message::respond;
 use crate::Api;
 use crate::extract::{JsonBody, OptionalJsonBody};
 use crate::problem::Problem;
@@ -27,7 +29,7 @@ const MAX_WARNING_CHARS: usize = 1_000;
             "List the rights that statements lacked while `rights` was `report` or `on`, and that nobody has \
              granted since"),
     ),
-    responses((status = 200, description = "The grants", body = GrantList)))]
+    responses((status = 200, description = "The grants", body = ListGrantsResponse)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let mut query = head.query(&["user", "object", "missing"]);
     let missing = query.flag("missing");
@@ -45,11 +47,8 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
         object: object.as_deref().map(|it| (it, Naming::Full)),
     };
     let grants = api.services().rights.grants(&caller, filter).await?;
-    let grants = grants.into_iter();
-    let grants = grants
-        .map(|it| Grant::new(&it.record, it.warning))
-        .collect();
-    Ok(Json(GrantList { grants }).into_response())
+    let grants = grants.into_iter().map(|it| it.view(Naming::Full)).collect();
+    Ok(respond(ListGrantsResponse { grants }))
 }
 
 /// Says what a user may do, and why. `SHOW GRANTS FOR USER` gives the same reasons.
