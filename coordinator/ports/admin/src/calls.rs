@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::AdminService;
 use super::call::{Call, CallLimits, DEFAULT_TIMEOUT, MAX_TIMEOUT, RequiredRole};
 use super::forward::Client;
-use super::requests::{id, node};
+use super::requests::{id, node, node_opt, page_size};
 
 /// The response of a streaming call.
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -135,8 +135,10 @@ calls! {
             PromoteNodeResponse { members: services.cluster.promote_node(caller, node(request.node_id)?).await? };
         here changes Admin remove_node(RemoveNodeRequest) -> RemoveNodeResponse =
             RemoveNodeResponse { members: services.cluster.remove_node(caller, node(request.node_id)?).await? };
-        leader changes Admin transfer_leadership(TransferLeadershipRequest) -> TransferLeadershipResponse;
-        leader changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse;
+        leader changes Admin transfer_leadership(TransferLeadershipRequest) -> TransferLeadershipResponse =
+            services.cluster.transfer_leadership(caller, node_opt(request.to_node)).await?;
+        leader changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse =
+            services.cluster.drain_node(caller, node(request.node_id)?).await?;
         here changes Admin undrain_node(UndrainNodeRequest) -> UndrainNodeResponse =
             UndrainNodeResponse { changed: services.cluster.undrain_node(caller, node(request.node_id)?).await? };
         node changes Admin trigger_snapshot(TriggerSnapshotRequest) -> TriggerSnapshotResponse =
@@ -146,14 +148,16 @@ calls! {
         here reads User list_sessions(ListSessionsRequest) -> ListSessionsResponse;
         here reads User get_session(GetSessionRequest) -> GetSessionResponse;
         here changes Admin move_session(MoveSessionRequest) -> MoveSessionResponse;
-        here changes Admin rebalance_sessions(RebalanceSessionsRequest) -> RebalanceSessionsResponse;
+        here changes Admin rebalance_sessions(RebalanceSessionsRequest) -> RebalanceSessionsResponse =
+            RebalanceSessionsResponse { moves: services.sessions.rebalance_sessions(caller, page_size(request.limit)?).await? };
         here changes User close_session(CloseSessionRequest) -> CloseSessionResponse;
         here reads User list_statements(ListStatementsRequest) -> ListStatementsResponse;
         here reads UserOrExpired get_statement(GetStatementRequest) -> GetStatementResponse;
         here changes UserOrExpired cancel_statements(CancelStatementsRequest) -> CancelStatementsResponse;
         here reads User list_pools(ListPoolsRequest) -> ListPoolsResponse;
         here changes Admin set_pool(SetPoolRequest) -> SetPoolResponse;
-        here changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse;
+        here changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse =
+            services.pools.delete_pool(caller, &id("name", &request.name)?).await.map(|()| RemovePoolResponse {})?;
         here changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse;
         here changes Admin resume_pool(ResumePoolRequest) -> ResumePoolResponse;
         here reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse =

@@ -4,15 +4,14 @@ use std::str::FromStr;
 
 use futures::{Stream, StreamExt};
 use libra_front::Failure;
-use libra_proto::admin::watch_events_request::Begin;
 use libra_proto::admin::{StatementFilter as FilterMessage, *};
 use libra_proto::events::EventKind;
 use libra_proto::registry::{GrantChange, PoolRecord};
 use libra_proto::types::Naming;
 use libra_proto::types::{InvalidId, NodeId};
 use libra_service::{
-    Allowed, Caller, EventFilter, FieldChanges, GrantFilter, OtherSettings, ServiceError,
-    SessionFilter, StatementFilter, parse_grants,
+    Allowed, Caller, FieldChanges, GrantFilter, OtherSettings, ServiceError, SessionFilter,
+    StatementFilter, parse_grants,
 };
 use tonic::Status;
 
@@ -48,7 +47,7 @@ pub(super) fn node(id: u64) -> Result<NodeId, Failure> {
     node_opt(id).ok_or_else(|| invalid("node_id", id, "a number from 1"))
 }
 
-fn node_opt(id: u64) -> Option<NodeId> {
+pub(super) fn node_opt(id: u64) -> Option<NodeId> {
     (id != 0).then_some(NodeId(id))
 }
 
@@ -60,6 +59,10 @@ fn limit_of(requested: u32, default: usize, max: usize) -> Result<usize, Failure
         size if size <= max => Ok(size),
         size => Err(invalid("limit", size, format!("at most {max}"))),
     }
+}
+
+pub(super) fn page_size(requested: u32) -> Result<usize, Failure> {
+    limit_of(requested, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)
 }
 
 /// Converts the numbers of a protobuf enum. 0 (unspecified) is invalid.
@@ -106,45 +109,12 @@ impl AdminService {
         Ok(status)
     }
 
-    pub(super) async fn transfer_leadership(
-        &self,
-        caller: &Caller,
-        request: TransferLeadershipRequest,
-    ) -> Result<TransferLeadershipResponse, Failure> {
-        let to = node_opt(request.to_node);
-        let (from, to) = self
-            .services
-            .cluster
-            .transfer_leadership(caller, to)
-            .await?;
-        Ok(TransferLeadershipResponse {
-            leader: to.0,
-            term: self.services.cluster.cluster().term,
-            from_node: from.0,
-        })
-    }
-
-    pub(super) async fn drain_node(
-        &self,
-        caller: &Caller,
-        request: DrainNodeRequest,
-    ) -> Result<DrainNodeResponse, Failure> {
-        let node = node(request.node_id)?;
-        let drained = self.services.cluster.drain_node(caller, node).await?;
-        Ok(DrainNodeResponse {
-            changed: drained.changed,
-            sessions_moved: drained.sessions_moved,
-            sessions_left: drained.sessions_left,
-            leader: drained.leader.map_or(0, |leader| leader.0),
-        })
-    }
-
     pub(super) async fn list_sessions(
         &self,
         caller: &Caller,
         request: ListSessionsRequest,
     ) -> Result<ListSessionsResponse, Failure> {
-        let limit = limit_of(request.limit, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)?;
+        let limit = page_size(request.limit)?;
         let after = id_opt("after", &request.after)?;
         let filter = SessionFilter {
             states: enum_values::<SessionState>("states", &request.states, "a session state")?,
@@ -220,26 +190,12 @@ impl AdminService {
         })
     }
 
-    pub(super) async fn rebalance_sessions(
-        &self,
-        caller: &Caller,
-        request: RebalanceSessionsRequest,
-    ) -> Result<RebalanceSessionsResponse, Failure> {
-        let limit = limit_of(request.limit, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)?;
-        let moves = self
-            .services
-            .sessions
-            .rebalance_sessions(caller, limit)
-            .await?;
-        Ok(RebalanceSessionsResponse { moves })
-    }
-
     pub(super) async fn list_statements(
         &self,
         caller: &Caller,
         request: ListStatementsRequest,
     ) -> Result<ListStatementsResponse, Failure> {
-        let limit = limit_of(request.limit, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)?;
+        let limit = page_size(request.limit)?;
         let after = id_opt("after", &request.after)?;
         let filter = filter_of(request.filter.unwrap_or_default())?;
         let page = self
@@ -290,16 +246,11 @@ impl AdminService {
             return Err(invalid("filter", "", allowed));
         }
         let filter = filter_of(filter)?;
-        let services = &self.services;
-        let cancelling =
-            services
-                .statements
-                .cancel_statements(caller, &filter, limit, request.dry_run);
-        let (cancelled, remaining) = cancelling.await?;
-        Ok(CancelStatementsResponse {
-            statements: cancelled.into_iter().map(responses::cancelled).collect(),
-            remaining: remaining as u64,
-        })
+        Ok(self
+            .services
+            .statements
+            .cancel_statements(caller, &filter, limit, request.dry_run)
+            .await?)
     }
 
     pub(super) async fn list_pools(
@@ -322,16 +273,6 @@ impl AdminService {
         let (pool, made) = self.services.pools.put_pool(caller, &name, &change).await?;
         let pool = Some(responses::pool(pool));
         Ok(SetPoolResponse { pool, made })
-    }
-
-    pub(super) async fn remove_pool(
-        &self,
-        caller: &Caller,
-        request: RemovePoolRequest,
-    ) -> Result<RemovePoolResponse, Failure> {
-        let name = id("name", &request.name)?;
-        self.services.pools.delete_pool(caller, &name).await?;
-        Ok(RemovePoolResponse {})
     }
 
     pub(super) async fn pause_pool(
@@ -450,24 +391,12 @@ impl AdminService {
         request: WatchEventsRequest,
     ) -> Result<impl Stream<Item = Result<WatchEventsResponse, ServiceError>> + Send + use<>, Failure>
     {
-        let filter = EventFilter {
-            after: match request.begin {
-                Some(Begin::After(position)) => Some(position),
-                Some(Begin::Oldest(_) | Begin::Now(_)) | None => None,
-            },
-            oldest: request.begin == Some(Begin::Oldest(true)),
-            kinds: enum_values::<EventKind>("kinds", &request.kinds, "an event kind")?,
-            session: text_opt(request.session_id),
-        };
-        let watcher = self.services.cluster.watch_events(caller, filter).await?;
-        Ok(futures::stream::unfold(watcher, |mut watcher| async move {
-            let next = watcher.next().await?;
-            let message = next.map(|(position, event)| WatchEventsResponse {
-                position: Some(position),
-                event,
-            });
-            Some((message, watcher))
-        }))
+        enum_values::<EventKind>("kinds", &request.kinds, "an event kind")?;
+        let reader = self.services.cluster.watch_events(caller, request).await?;
+        Ok(futures::stream::try_unfold(
+            reader,
+            |mut reader| async move { reader.next().await.map(|message| Some((message, reader))) },
+        ))
     }
 
     pub(super) async fn backup(
@@ -507,10 +436,9 @@ mod tests {
 
     #[test]
     fn a_page_has_a_usual_size_and_a_limit() {
-        let page = |requested| limit_of(requested, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE);
-        assert_eq!(page(0).unwrap(), DEFAULT_PAGE_SIZE);
-        assert_eq!(page(1_000).unwrap(), 1_000);
-        assert!(page(1_001).is_err());
+        assert_eq!(page_size(0).unwrap(), DEFAULT_PAGE_SIZE);
+        assert_eq!(page_size(1_000).unwrap(), 1_000);
+        assert!(page_size(1_001).is_err());
     }
 
     #[test]

@@ -1,13 +1,11 @@
 //! Converts the service's snapshots to protobuf messages.
 
 use libra_proto::admin::{
-    CancelledStatement, Pool, Session, SessionReset, Statement, StatementError, StatementResult,
-    StatementState,
+    Pool, Session, SessionReset, Statement, StatementError, StatementResult, StatementState,
 };
 use libra_proto::registry::{self, ResultManifest};
 use libra_proto::secrets;
-use libra_proto::types::JobId;
-use libra_service::{CancelOutcome, PoolSnapshot, SessionSnapshot, StatementSnapshot};
+use libra_service::{PoolSnapshot, SessionSnapshot, StatementSnapshot};
 
 use crate::Services;
 
@@ -111,18 +109,6 @@ pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> St
         source: record.source().label().to_owned(),
         spark_busy: snapshot.is_spark_busy,
         written: record.written().label().to_owned(),
-    }
-}
-
-pub(super) fn cancelled(cancelled: CancelOutcome) -> CancelledStatement {
-    let before = cancelled.before;
-    CancelledStatement {
-        job_id: JobId(before.job).to_string(),
-        session_id: before.session_id.clone(),
-        pool: before.pool.clone(),
-        user: before.user.clone(),
-        before: StatementState::from(before.state()).into(),
-        after: StatementState::from(cancelled.after).into(),
     }
 }
 

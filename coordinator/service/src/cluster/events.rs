@@ -8,6 +8,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use libra_proto::admin::watch_events_request::Begin;
+use libra_proto::admin::{WatchEventsRequest, WatchEventsResponse};
 use libra_proto::events::{Event, EventKind, Position};
 use libra_proto::secrets;
 use libra_raft::{Events, EventsError};
@@ -20,20 +22,6 @@ const PAGE_SIZE: usize = 256;
 /// Time without an event after which the reader receives a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
-/// The events that a reader wants, and the start position.
-#[derive(Debug, Clone, Default)]
-pub struct EventFilter {
-    /// Position of the last event that the reader has; `None` = new events only.
-    pub after: Option<Position>,
-    /// True if the stream starts with the oldest event that the node keeps. Ignored if `after` is set.
-    pub oldest: bool,
-    /// Only events of these kinds. Empty = all kinds except `StatementAccepted` and `StatementStarted`, which are
-    /// frequent.
-    pub kinds: Vec<EventKind>,
-    /// Only events of this session.
-    pub session: Option<String>,
-}
-
 impl ClusterService {
     /// Streams the events of the cluster that match the filter.
     ///
@@ -43,7 +31,7 @@ impl ClusterService {
     pub async fn watch_events(
         &self,
         caller: &Caller,
-        filter: EventFilter,
+        filter: WatchEventsRequest,
     ) -> Result<EventReader, ServiceError> {
         caller.may_observe()?;
         let held = self
@@ -52,10 +40,10 @@ impl ClusterService {
             .hold(Limit::Streams, 1)?;
         self.core.catch_up(caller).await?;
         let events = self.core.registry.handle.events();
-        let position = match filter.after {
-            Some(position) => position,
-            None if filter.oldest => events.oldest(),
-            None => events.newest(),
+        let position = match filter.begin {
+            Some(Begin::After(position)) => position,
+            Some(Begin::Oldest(true)) => events.oldest(),
+            _ => events.newest(),
         };
         // Reads one event, so that an invalid position is an error of this call, not of the stream.
         let expired = |error| read_error(error, ErrorCode::EventsExpired);
@@ -67,7 +55,6 @@ impl ClusterService {
             filter,
             unread: VecDeque::new(),
             heartbeat_at: Instant::now() + HEARTBEAT_INTERVAL,
-            has_ended: false,
             _held: held,
         })
     }
@@ -79,60 +66,49 @@ pub struct EventReader {
     events: Events,
     /// All events up to this position were read from `events`. Some of them may still be in `unread`.
     position: Position,
-    filter: EventFilter,
+    filter: WatchEventsRequest,
     unread: VecDeque<Arc<Event>>,
     heartbeat_at: Instant,
-    /// True once the stream has ended with an error.
-    has_ended: bool,
     _held: Held,
 }
 
 impl EventReader {
     /// Waits for the next event, and returns the event and its position. After 15 s without an event, returns only the
-    /// position, as a heartbeat. After an error, always returns `None`.
+    /// position, as a heartbeat. The stream must end after an error.
     ///
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
-    pub async fn next(&mut self) -> Option<Result<(Position, Option<Event>), ServiceError>> {
+    pub async fn next(&mut self) -> Result<WatchEventsResponse, ServiceError> {
         loop {
-            if self.has_ended {
-                return None;
-            }
             if let Some(event) = self.unread.pop_front() {
                 self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
-                let position = event.position.unwrap_or_default();
-                let event = secrets::redact_event(&event).into_owned();
-                return Some(Ok((position, Some(event))));
+                return Ok(WatchEventsResponse {
+                    position: event.position,
+                    event: Some(secrets::redact_event(&event).into_owned()),
+                });
             }
-            match self.events.after(self.position, PAGE_SIZE) {
-                Ok(page) if page.reached != self.position => {
-                    self.position = page.reached;
-                    let wanted = page
-                        .events
-                        .into_iter()
-                        .filter(|event| self.is_wanted(event));
-                    let wanted: Vec<_> = wanted.collect();
-                    self.unread.extend(wanted);
-                    continue;
-                }
-                Ok(_) => {}
-                Err(error) => {
-                    self.has_ended = true;
-                    return Some(Err(read_error(error, ErrorCode::ReaderTooSlow)));
-                }
+            let page = self.events.after(self.position, PAGE_SIZE);
+            let page = page.map_err(|error| read_error(error, ErrorCode::ReaderTooSlow))?;
+            if page.reached != self.position {
+                self.position = page.reached;
+                self.unread = page
+                    .events
+                    .into_iter()
+                    .filter(|it| self.is_wanted(it))
+                    .collect();
+                continue;
             }
             tokio::select! {
                 () = self.events.wait_beyond(self.position) => {}
                 () = sleep_until(self.heartbeat_at) => {
                     self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
-                    return Some(Ok((self.position, None)));
+                    return Ok(WatchEventsResponse { position: Some(self.position), event: None });
                 }
                 () = self.core.drained() => {
                     let message =
                         "this node is shutting down: continue on another node, after the last \
                          position";
-                    self.has_ended = true;
-                    return Some(Err(ServiceError::new(ErrorCode::Draining, message)));
+                    return Err(ServiceError::new(ErrorCode::Draining, message));
                 }
             }
         }
@@ -148,12 +124,12 @@ impl EventReader {
             EventKind::StatementAccepted | EventKind::StatementStarted
         );
         let wanted = &self.filter.kinds;
-        let session = self.filter.session.as_deref();
+        let session = self.filter.session_id.as_str();
         (if wanted.is_empty() {
             !is_frequent
         } else {
-            wanted.contains(&number)
-        }) && (session.is_none() || kind.session_id() == session)
+            wanted.contains(&number.into())
+        }) && (session.is_empty() || kind.session_id() == Some(session))
     }
 }
 

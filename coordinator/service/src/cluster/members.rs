@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use crate::clock::now_ms;
 use libra_config::{Address, InvalidAddress};
-use libra_proto::admin::{Member, TriggerSnapshotResponse};
+use libra_proto::admin::{
+    DrainNodeResponse, Member, TransferLeadershipResponse, TriggerSnapshotResponse,
+};
 use libra_proto::registry::{DrainNode, NodeState, RejectionCode, RemoveNode, command};
 use libra_proto::types::NodeId;
 use libra_raft::{ChangeError, Handle, SnapshotError};
@@ -15,18 +17,6 @@ use crate::{Caller, ClusterService, ErrorCode, ServiceError, refused};
 
 /// A change of the cluster's members times out this long before the call does, so that there is time for the response.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(100);
-
-/// What has happened when a node was drained.
-#[derive(Debug, Clone, Copy)]
-pub struct DrainOutcome {
-    /// False if the node was already drained.
-    pub changed: bool,
-    /// Sessions that other nodes have taken over.
-    pub sessions_moved: u64,
-    /// Sessions that no other node can take over.
-    pub sessions_left: u64,
-    pub leader: Option<NodeId>,
-}
 
 impl From<ChangeError> for ServiceError {
     fn from(error: ChangeError) -> Self {
@@ -140,7 +130,7 @@ impl ClusterService {
         &self,
         caller: &Caller,
         to: Option<NodeId>,
-    ) -> Result<(NodeId, NodeId), ServiceError> {
+    ) -> Result<TransferLeadershipResponse, ServiceError> {
         caller.may_administer()?;
         let none = || ServiceError::new(ErrorCode::NoLeader, "no leader is known");
         let from = self.core.registry.handle.leader().ok_or_else(none)?;
@@ -159,7 +149,11 @@ impl ClusterService {
                 "leadership handed over on request"
             );
         }
-        Ok((from, to))
+        Ok(TransferLeadershipResponse {
+            leader: to.0,
+            term: self.core.registry.handle.status().term,
+            from_node: from.0,
+        })
     }
 
     /// Returns the voter, other than the leader, that is up and lacks the fewest log entries.
@@ -189,7 +183,7 @@ impl ClusterService {
         &self,
         caller: &Caller,
         node: NodeId,
-    ) -> Result<DrainOutcome, ServiceError> {
+    ) -> Result<DrainNodeResponse, ServiceError> {
         caller.may_administer()?;
         self.core.catch_up(caller).await?;
         self.registered(node)?;
@@ -210,11 +204,11 @@ impl ClusterService {
         {
             tracing::warn!(%error, "cannot hand over the leadership of a draining node");
         }
-        Ok(DrainOutcome {
+        Ok(DrainNodeResponse {
             changed,
             sessions_moved: before.saturating_sub(left) as u64,
             sessions_left: left as u64,
-            leader: self.core.registry.handle.leader(),
+            leader: self.core.leader().map_or(0, |leader| leader.0),
         })
     }
 

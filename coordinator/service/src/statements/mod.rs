@@ -13,8 +13,9 @@ pub(crate) mod waiting;
 
 use std::sync::Arc;
 
+use libra_proto::admin::{CancelStatementsResponse, CancelledStatement, StatementState};
 use libra_proto::registry::{
-    Cancel, CancelStatements, Cursor, MoveCursor, StatementRecord, StatementState, command,
+    Cancel, CancelStatements, Cursor, MoveCursor, StatementRecord, command,
 };
 use libra_proto::types::{JobId, SessionId};
 use libra_raft::registry::Registry;
@@ -28,14 +29,6 @@ use crate::{
 
 /// Maximum number of statements that one command cancels.
 const MAX_BATCH: usize = 500;
-
-/// The effect of a cancel request on one statement.
-#[derive(Debug, Clone)]
-pub struct CancelOutcome {
-    /// The statement's record before the request. The statement may have ended already.
-    pub before: Arc<StatementRecord>,
-    pub after: StatementState,
-}
 
 impl StatementService {
     /// Reads a statement. If `session` is set, the statement must belong to this session.
@@ -186,7 +179,7 @@ impl StatementService {
         filter: &StatementFilter,
         limit: usize,
         dry_run: bool,
-    ) -> Result<(Vec<CancelOutcome>, usize), ServiceError> {
+    ) -> Result<CancelStatementsResponse, ServiceError> {
         caller.may_run()?;
         self.core.catch_up(caller).await?;
         let now_ms = self.core.now_ms();
@@ -228,15 +221,13 @@ impl StatementService {
                 tracing::info!(statements = active.len(), "statements cancelled on request");
             }
         }
-        let cancelled = self.core.view(|registry| {
-            let state = |job| registry.statement(job).map(|record| record.state());
-            let cancelled = chosen.into_iter().map(|before| CancelOutcome {
-                after: state(JobId(before.job)).unwrap_or(before.state()),
-                before,
-            });
-            cancelled.collect()
-        });
-        Ok((cancelled, remaining))
+        let statements = self
+            .core
+            .view(|registry| chosen.iter().map(|it| cancelled(registry, it)).collect());
+        Ok(CancelStatementsResponse {
+            statements,
+            remaining: remaining as u64,
+        })
     }
 
     pub(crate) fn look_up(
@@ -294,5 +285,19 @@ impl StatementService {
         self.core
             .change(caller, command::Kind::MoveCursor(command))
             .await
+    }
+}
+
+/// Compares a statement's record from before a cancellation with its present state.
+fn cancelled(registry: &Registry, before: &Arc<StatementRecord>) -> CancelledStatement {
+    let job = JobId(before.job);
+    let after = registry.statement(job).unwrap_or(before);
+    CancelledStatement {
+        job_id: job.to_string(),
+        session_id: before.session_id.clone(),
+        pool: before.pool.clone(),
+        user: before.user.clone(),
+        before: StatementState::from(before.state()).into(),
+        after: StatementState::from(after.state()).into(),
     }
 }
