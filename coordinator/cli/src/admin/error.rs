@@ -7,7 +7,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tonic::{Code, Status};
 
-use super::explain::explain;
+use super::explain::{ADVICE_AFTER_TIMEOUT, explain};
 use crate::report::Failure;
 use crate::{EXIT_FAILED, EXIT_USAGE};
 use libra_proto::types::Address;
@@ -49,12 +49,6 @@ pub(super) enum AdminError {
     /// The server returned an error.
     #[error("cannot {action}: {}", explain(status).reason)]
     Refused { action: String, status: Box<Status> },
-    /// The response lacks a required field.
-    #[error("cannot {action}: the answer has no {missing_field}")]
-    Incomplete {
-        action: String,
-        missing_field: &'static str,
-    },
     /// Only a part of the command was carried out.
     #[error("cannot {action} completely:\n  {}", failures.join("\n  "))]
     Partial {
@@ -150,10 +144,7 @@ impl AdminError {
                  --endpoint or LIBRA_ADMIN_ENDPOINT"
             }
             Self::NeedsTls { .. } => ADVICE_FOR_CA,
-            Self::TimedOut { .. } => {
-                "the change may still take effect: check with `libra admin status`, or run the \
-                 command again, which is safe; --timeout sets a longer limit"
-            }
+            Self::TimedOut { .. } => ADVICE_AFTER_TIMEOUT,
             Self::Refused { status, .. } => return explain(status).next,
             Self::Partial { .. } => "remove the cause, and run the command again",
             Self::NoTerminal { .. } => "add --yes to confirm",
@@ -161,10 +152,6 @@ impl AdminError {
             Self::Exists { .. } => "choose another name, or replace it with --force",
             Self::BackupFormat { .. } => "restore it with the version of Libra that wrote it",
             Self::Damaged { .. } => "make a new backup; this file cannot be restored",
-            Self::Incomplete { .. } => {
-                "the coordinator and this command have different versions: use the cluster's \
-                 version of `libra`"
-            }
             Self::Declined | Self::File { .. } | Self::Output(_) => return None,
         };
         Some(next.to_owned())

@@ -1,12 +1,15 @@
 //! Turns a gRPC status into an error message and advice.
 //!
 //! **Invariant:** the message contains the details of the status (`google.rpc`) unchanged: fields with their values
-//! and allowed values, and failed preconditions.
+//! and allowed values.
 
 use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt as _};
+use tonic_types::{ErrorDetails, FieldViolation, StatusExt as _};
 
 use crate::output::without_control_characters;
+
+pub(super) const ADVICE_AFTER_TIMEOUT: &str = "the change may still take effect: check with `libra admin status`, \
+    or run the command again, which is safe; --timeout sets a longer limit";
 
 /// Description of an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,51 +29,28 @@ pub(super) fn explain(status: &Status) -> Explained {
 
 fn reason(status: &Status, details: &ErrorDetails) -> String {
     let message = match status.message() {
-        "" => describe(status.code()).to_owned(),
+        // Libra's own errors always have a message. These come from the gRPC server, or from a proxy.
+        "" if status.code() == Code::Unimplemented => {
+            "the coordinator does not support this call".to_owned()
+        }
+        "" => status.code().description().to_lowercase(),
         message => without_control_characters(message),
     };
-    let lines = detail_lines(details, &message)
+    let mut reason = message.clone();
+    let invalid = details
+        .bad_request()
         .into_iter()
-        .map(|line| without_control_characters(&line));
-    let lines: Vec<String> = lines.filter(|line| !message.contains(line)).collect();
-    match lines.as_slice() {
-        [] => message,
-        lines => format!("{message}\n  {}", lines.join("\n  ")),
+        .flat_map(|it| &it.field_violations);
+    for FieldViolation {
+        field, description, ..
+    } in invalid
+    {
+        let line = without_control_characters(&format!("{field}: {description}"));
+        if !message.contains(&format!("`{field}`")) && !message.contains(&line) {
+            reason.push_str(&format!("\n  {line}"));
+        }
     }
-}
-
-/// One line for each detail that the message does not contain.
-fn detail_lines(details: &ErrorDetails, message: &str) -> Vec<String> {
-    let mut lines = Vec::new();
-    if let Some(bad) = details.bad_request() {
-        let violations = bad.field_violations.iter();
-        let violations =
-            violations.filter(|field| !message.contains(&format!("`{}`", field.field)));
-        lines.extend(violations.map(|field| named(&field.field, &field.description)));
-    }
-    if let Some(failed) = details.precondition_failure() {
-        let violations = failed.violations.iter();
-        lines.extend(violations.map(|violation| named(&violation.subject, &violation.description)));
-    }
-    if let Some(quota) = details.quota_failure() {
-        let violations = quota.violations.iter();
-        lines.extend(violations.map(|violation| named(&violation.subject, &violation.description)));
-    }
-    if let Some(resource) = details.resource_info() {
-        let name = format!("{} {}", resource.resource_type, resource.resource_name);
-        lines.push(named(name.trim(), &resource.description));
-    }
-    lines.retain(|line| !line.is_empty());
-    lines
-}
-
-fn named(name: &str, description: &str) -> String {
-    match (name, description) {
-        (name, "") => name.to_owned(),
-        ("", description) => description.to_owned(),
-        (name, description) if description.starts_with(name) => description.to_owned(),
-        (name, description) => format!("{name}: {description}"),
-    }
+    reason
 }
 
 fn next(status: &Status, details: &ErrorDetails) -> Option<String> {
@@ -90,10 +70,7 @@ fn advice_for(code: Code) -> Option<&'static str> {
             "`libra admin doctor` shows which nodes can be reached; changes need a majority of \
              voters. Then run the command again, which is safe",
         ),
-        Code::DeadlineExceeded | Code::Cancelled => Some(
-            "the change may still take effect: check with `libra admin status`, or run the command \
-             again, which is safe; --timeout sets a longer limit",
-        ),
+        Code::DeadlineExceeded | Code::Cancelled => Some(ADVICE_AFTER_TIMEOUT),
         Code::NotFound => Some("the `list` command shows what exists"),
         Code::Unimplemented => Some(
             "the coordinator is older than this command, or the address is not that of a Libra \
@@ -107,25 +84,6 @@ fn advice_for(code: Code) -> Option<&'static str> {
             Some("the log of that coordinator has details")
         }
         _ => None,
-    }
-}
-
-/// Message for a status without a message.
-fn describe(code: Code) -> &'static str {
-    match code {
-        Code::Ok => "success",
-        Code::Cancelled | Code::DeadlineExceeded => "no answer in time",
-        Code::Unknown | Code::Internal => "the coordinator failed",
-        Code::InvalidArgument | Code::OutOfRange => "an argument is not allowed",
-        Code::NotFound => "not found",
-        Code::AlreadyExists => "it already exists",
-        Code::PermissionDenied | Code::Unauthenticated => "not allowed",
-        Code::ResourceExhausted => "a limit is reached",
-        Code::FailedPrecondition => "the state of the cluster does not allow it",
-        Code::Aborted => "something else was changed at the same time",
-        Code::Unimplemented => "the coordinator does not support this call",
-        Code::Unavailable => "no leader can be reached",
-        Code::DataLoss => "data is lost or damaged",
     }
 }
 
@@ -171,20 +129,6 @@ mod tests {
             let explained = explained_error(Code::InvalidArgument, message, details.clone());
             assert_eq!(explained.reason, message);
         }
-    }
-
-    #[test]
-    fn preconditions_quotas_and_resources_are_told() {
-        let mut details = ErrorDetails::new();
-        details.add_precondition_failure_violation("STATE", "node 1", "it is the last voter");
-        details.add_quota_failure_violation("sessions", "10 of 10 are in use");
-        details.set_resource_info("session", "x", "", "it is closed");
-        let explained = explained_error(Code::FailedPrecondition, "no", details);
-        assert_eq!(
-            explained.reason,
-            "no\n  node 1: it is the last voter\n  sessions: 10 of 10 are in use\n  \
-             session x: it is closed"
-        );
     }
 
     #[test]

@@ -156,11 +156,7 @@ pub(super) async fn statements(
             let request = GetStatementRequest { job_id: job };
             let read = async || {
                 let response = call!(client, &action, get_statement(request.clone()))?;
-                let (action, missing_field) = (action.clone(), "statement");
-                response.statement.ok_or(AdminError::Incomplete {
-                    action,
-                    missing_field,
-                })
+                Ok(response.statement.unwrap_or_default())
             };
             watch(sink, every.every, "libra admin statements show", read).await
         }
