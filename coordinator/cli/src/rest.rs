@@ -1,13 +1,16 @@
 //! The HTTP client of the commands that speak REST.
 
 use std::io;
+use std::time::Duration;
 
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{Certificate, Identity};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use super::EXIT_FAILED;
 use super::credential::Credential;
+use super::report::Failure;
 
 /// Why the answer of a coordinator cannot be shown.
 #[derive(Debug, Error)]
@@ -22,23 +25,45 @@ pub(super) enum ShowError {
     Output(#[from] io::Error),
 }
 
-impl ShowError {
-    /// Converts the error of a request to the coordinator at `url`.
-    pub(super) fn no_response(url: &str) -> impl Fn(reqwest::Error) -> Self + Copy {
-        move |source| Self::NoResponse {
-            url: url.to_owned(),
-            source: source.without_url(),
-        }
+impl From<ShowError> for Failure {
+    fn from(error: ShowError) -> Self {
+        Self::new(EXIT_FAILED, &error)
     }
 }
 
-/// Sends a GET request, and parses the JSON of the response.
-pub(super) async fn get<T: DeserializeOwned>(
-    http: &reqwest::Client,
+/// Reads from one coordinator, without retries.
+pub(super) struct Reader {
+    http: reqwest::Client,
     url: String,
-) -> Result<T, reqwest::Error> {
-    let response = http.get(url).send().await?;
-    response.error_for_status()?.json().await
+}
+
+impl Reader {
+    /// `timeout` limits each request.
+    pub(super) fn new(
+        url: &str,
+        credential: &Credential,
+        timeout: Duration,
+    ) -> Result<Self, ShowError> {
+        let http = client(url, credential).and_then(|http| http.timeout(timeout).build());
+        Ok(Self {
+            http: http.map_err(|error| no_response(url, error))?,
+            url: url.to_owned(),
+        })
+    }
+
+    /// Gets the JSON at `path` below `/api/v1/`.
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ShowError> {
+        let request = self.http.get(format!("{}/api/v1/{path}", self.url));
+        let body = async { request.send().await?.error_for_status()?.json().await };
+        body.await.map_err(|error| no_response(&self.url, error))
+    }
+}
+
+fn no_response(url: &str, error: reqwest::Error) -> ShowError {
+    ShowError::NoResponse {
+        url: url.to_owned(),
+        source: error.without_url(),
+    }
 }
 
 /// An HTTP client that sends `credential` to the coordinator at `url`.

@@ -12,13 +12,15 @@ use std::time::Duration;
 use clap::Args;
 use console::Term;
 use libra_api::Me;
+use reqwest::StatusCode;
 use tempfile::NamedTempFile;
 use thiserror::Error;
 
 use super::credential::{self, Credential, TlsArguments, Unreadable};
 use super::report::Failure;
+use super::rest::{Reader, ShowError};
 use super::url::RestUrl;
-use super::{EXIT_FAILED, EXIT_USAGE, rest, tell};
+use super::{EXIT_FAILED, EXIT_USAGE, tell};
 
 /// Environment variable with the token.
 const TOKEN_VARIABLE: &str = "LIBRA_TOKEN";
@@ -55,8 +57,6 @@ pub(crate) enum TokenError {
     NotStored { path: PathBuf, source: io::Error },
     #[error("neither XDG_CONFIG_HOME nor HOME is set")]
     NoHome,
-    #[error("{url} does not answer")]
-    NoResponse { url: String, source: reqwest::Error },
     #[error("{url} does not accept the token")]
     Refused { url: String },
 }
@@ -64,9 +64,7 @@ pub(crate) enum TokenError {
 impl From<TokenError> for Failure {
     fn from(error: TokenError) -> Self {
         let code = match error {
-            TokenError::NoResponse { .. }
-            | TokenError::Refused { .. }
-            | TokenError::NotStored { .. } => EXIT_FAILED,
+            TokenError::Refused { .. } | TokenError::NotStored { .. } => EXIT_FAILED,
             _ => EXIT_USAGE,
         };
         Self::new(code, &error)
@@ -118,7 +116,15 @@ pub(super) async fn login(arguments: LoginArguments) -> Result<(), Failure> {
         certificates: arguments.token.tls.read()?,
     };
     let url = arguments.url.base(&credential.certificates);
-    let me = me(&url, &credential).await?;
+    let reader = Reader::new(&url, &credential, REQUEST_TIMEOUT)?;
+    let me: Me = match reader.get("me").await {
+        Err(ShowError::NoResponse { url, source })
+            if source.status() == Some(StatusCode::UNAUTHORIZED) =>
+        {
+            return Err(TokenError::Refused { url }.into());
+        }
+        answer => answer?,
+    };
     let path = stored_token_file().ok_or(TokenError::NoHome)?;
     let not_stored = |source| TokenError::NotStored {
         path: path.clone(),
@@ -140,23 +146,6 @@ fn read_token() -> io::Result<String> {
     let mut text = String::new();
     io::stdin().take(64 << 10).read_to_string(&mut text)?;
     Ok(text)
-}
-
-async fn me(url: &str, credential: &Credential) -> Result<Me, TokenError> {
-    let no_response = |source: reqwest::Error| TokenError::NoResponse {
-        url: url.to_owned(),
-        source: source.without_url(),
-    };
-    let http = rest::client(url, credential).and_then(|http| http.timeout(REQUEST_TIMEOUT).build());
-    let http = http.map_err(no_response)?;
-    let response = http.get(format!("{url}/api/v1/me")).send().await;
-    let response = response.map_err(no_response)?;
-    if response.status() == reqwest::StatusCode::UNAUTHORIZED {
-        let url = url.to_owned();
-        return Err(TokenError::Refused { url });
-    }
-    let response = response.error_for_status().map_err(no_response)?;
-    response.json().await.map_err(no_response)
 }
 
 fn read(path: &Path) -> Result<String, TokenError> {

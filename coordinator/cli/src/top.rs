@@ -17,13 +17,12 @@ use libra_proto::admin::NodeState;
 use libra_proto::admin::WaitReason;
 use serde::Serialize;
 
-use super::EXIT_FAILED;
 use super::arguments::TopArguments;
 use super::output::{
     Cell, Fields, OutputFormat, Page, Printable, Sink, age, json_name, or_empty, state, watch,
 };
 use super::report::Failure;
-use super::rest::{self, ShowError, get};
+use super::rest::{Reader, ShowError};
 
 /// Timeout of each request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,31 +43,23 @@ struct Overview {
 pub(super) async fn top(arguments: TopArguments) -> Result<(), Failure> {
     let credential = arguments.token.credential()?;
     let url = arguments.url.base(&credential.certificates);
-    let url = url.as_str();
-    let no_response = ShowError::no_response(url);
+    let reader = Reader::new(&url, &credential, REQUEST_TIMEOUT)?;
     let every = io::stdout().is_terminal().then_some(arguments.every);
     let sink = Sink::new(OutputFormat::Table);
-    let shown = async {
-        let http =
-            rest::client(url, &credential).and_then(|http| http.timeout(REQUEST_TIMEOUT).build());
-        let http = http.map_err(no_response)?;
-        let overview = async || read(&http, url).await.map_err(no_response);
-        watch(&sink, every, &format!("libra top {url}"), overview).await
-    };
-    shown
-        .await
-        .map_err(|error: ShowError| Failure::new(EXIT_FAILED, &error))
+    let overview = async || read(&reader).await;
+    Ok(watch(&sink, every, &format!("libra top {url}"), overview).await?)
 }
 
-async fn read(http: &reqwest::Client, url: &str) -> Result<Overview, reqwest::Error> {
-    let api = format!("{url}/api/v1");
-    let statements = |state| format!("{api}/statements?stale=true&state={state}&limit={MAX_ROWS}");
+async fn read(reader: &Reader) -> Result<Overview, ShowError> {
+    let sessions = format!("sessions?stale=true&limit={MAX_ROWS}");
+    let [running, queued] = ["running", "queued"]
+        .map(|state| format!("statements?stale=true&state={state}&limit={MAX_ROWS}"));
     let (cluster, pools, sessions, running, queued) = tokio::try_join!(
-        get(http, format!("{api}/cluster")),
-        get::<PoolList>(http, format!("{api}/pools?stale=true")),
-        get::<SessionList>(http, format!("{api}/sessions?stale=true&limit={MAX_ROWS}")),
-        get::<StatementList>(http, statements("running")),
-        get::<StatementList>(http, statements("queued")),
+        reader.get("cluster"),
+        reader.get::<PoolList>("pools?stale=true"),
+        reader.get::<SessionList>(&sessions),
+        reader.get::<StatementList>(&running),
+        reader.get::<StatementList>(&queued),
     )?;
     Ok(Overview {
         cluster,

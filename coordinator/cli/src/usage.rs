@@ -6,11 +6,10 @@ use chrono::{DateTime, Utc};
 use libra_api::{UsageList, UsageSum};
 use serde::Serialize;
 
-use super::EXIT_FAILED;
 use super::arguments::{UsageArguments, UsageBy};
 use super::output::{Cell, Fields, Page, Printable, Sink, bytes};
 use super::report::Failure;
-use super::rest::{self, ShowError, get};
+use super::rest::{Reader, ShowError};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -31,22 +30,16 @@ pub(super) async fn usage(arguments: UsageArguments) -> Result<(), Failure> {
         UsageBy::Pool => "pool",
         UsageBy::Tag => "tag",
     };
-    let mut path = format!("{base}/api/v1/usage?by={by}");
+    let mut path = format!("usage?by={by}");
     for (name, day) in [("since", arguments.since), ("until", arguments.until)] {
         path.extend(day.map(|day| format!("&{name}={day}")));
     }
-    let shown = async {
-        let http =
-            rest::client(&base, &credential).and_then(|http| http.timeout(REQUEST_TIMEOUT).build());
-        let http = http.map_err(ShowError::no_response(&base))?;
-        let list = get(&http, path).await;
-        let list = list.map_err(ShowError::no_response(&base))?;
-        let by = arguments.by;
-        Sink::new(arguments.output).show(&Report { list, by })
+    let reader = Reader::new(&base, &credential, REQUEST_TIMEOUT)?;
+    let report = Report {
+        list: reader.get(&path).await?,
+        by: arguments.by,
     };
-    shown
-        .await
-        .map_err(|error: ShowError| Failure::new(EXIT_FAILED, &error))
+    Ok(Sink::new(arguments.output).show::<ShowError>(&report)?)
 }
 
 impl Printable for Report {
