@@ -298,6 +298,8 @@ def members(nodes, fourth, fourth_grpc):
 
 def nodes_themselves(node):
     status = node.call("ClusterStatus")
+    replies = node.call("GatherFacts").replies
+    assert {it.diagnosis.node_id for it in replies.values()} == {it.node_id for it in status.nodes}, replies
     for one in status.nodes:
         told = node.call("Diagnose", node_id=one.node_id)
         assert told.node_id == one.node_id and told.ready, told

@@ -1,7 +1,8 @@
 //! The facts about a cluster that the checks of `libra admin doctor` use.
 
 use libra_proto::admin::{
-    ClusterStatusResponse, DiagnoseResponse, Node, Promise, ServerGroup, TableLock,
+    ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, Node, NodeReply, NodeState,
+    Promise, ServerGroup, TableLock,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -26,19 +27,19 @@ pub struct NodeFacts {
 /// A node's diagnosis of itself, and how it was received.
 #[derive(Debug, Clone)]
 pub enum Reply {
-    /// The node responded to this machine.
+    /// The node has answered the node that gathers the facts.
     Direct {
         diagnosis: Box<DiagnoseResponse>,
         clock: Clock,
     },
-    /// The diagnosis came through another node. `reason` = why this machine cannot reach the node itself.
-    Relayed {
+    /// The node has answered only the command itself. `reason` = why the gathering node cannot reach it.
+    CutOff {
         diagnosis: Box<DiagnoseResponse>,
         reason: String,
     },
-    /// Neither this machine nor another node can reach the node.
+    /// The node has not answered.
     Nothing { reason: String },
-    /// The node is alive, but the console has no diagnosis: it has not asked yet.
+    /// The node is alive, but was not asked.
     Unknown,
 }
 
@@ -50,7 +51,7 @@ impl Default for Reply {
     }
 }
 
-/// Offset of a node's clock from the clock of this machine.
+/// Offset of a node's clock from the clock of the gathering node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Clock {
     /// Milliseconds that the node's clock is ahead, assuming that it was read in the middle of the call.
@@ -60,7 +61,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Calculates the offset from one call. `sent_ms` and `received_ms` come from this machine's clock. `node_ms` comes
+    /// Calculates the offset from one call. `sent_ms` and `received_ms` come from the caller's clock. `node_ms` comes
     /// from the node's clock.
     pub fn of_call(sent_ms: u64, received_ms: u64, node_ms: u64) -> Self {
         let half = (received_ms.saturating_sub(sent_ms)).div_ceil(2);
@@ -77,13 +78,38 @@ fn signed(millis: u64) -> i64 {
 }
 
 impl NodeFacts {
+    fn new(entry: &Node, reply: Option<NodeReply>) -> Self {
+        let reply = match reply {
+            Some(NodeReply {
+                diagnosis: Some(diagnosis),
+                sent_at_ms,
+                received_at_ms,
+                ..
+            }) => Reply::Direct {
+                clock: Clock::of_call(sent_at_ms, received_at_ms, diagnosis.wall_clock_ms),
+                diagnosis: Box::new(diagnosis),
+            },
+            Some(reply) => Reply::Nothing {
+                reason: reply.error,
+            },
+            None if entry.state() == NodeState::Down => Reply::Nothing {
+                reason: "its lease has expired".to_owned(),
+            },
+            None => Reply::Unknown,
+        };
+        Self {
+            entry: entry.clone(),
+            reply,
+        }
+    }
+
     pub fn id(&self) -> u64 {
         self.entry.node_id
     }
 
     pub fn diagnosis(&self) -> Option<&DiagnoseResponse> {
         match &self.reply {
-            Reply::Direct { diagnosis, .. } | Reply::Relayed { diagnosis, .. } => Some(diagnosis),
+            Reply::Direct { diagnosis, .. } | Reply::CutOff { diagnosis, .. } => Some(diagnosis),
             Reply::Nothing { .. } | Reply::Unknown => None,
         }
     }
@@ -91,12 +117,25 @@ impl NodeFacts {
     pub fn clock(&self) -> Option<Clock> {
         match &self.reply {
             Reply::Direct { clock, .. } => Some(*clock),
-            Reply::Relayed { .. } | Reply::Nothing { .. } | Reply::Unknown => None,
+            Reply::CutOff { .. } | Reply::Nothing { .. } | Reply::Unknown => None,
         }
     }
 }
 
 impl Facts {
+    /// Joins what a node has gathered with the promises of the Spark servers.
+    pub fn new(mut gathered: GatherFactsResponse, promises: Vec<Promise>) -> Self {
+        let cluster = gathered.cluster.unwrap_or_default();
+        let node = |entry: &Node| NodeFacts::new(entry, gathered.replies.remove(&entry.node_id));
+        Self {
+            nodes: cluster.nodes.iter().map(node).collect(),
+            cluster,
+            promises,
+            locks: gathered.locks,
+            server_groups: gathered.server_groups,
+        }
+    }
+
     /// All nodes with a diagnosis.
     pub fn diagnosed(&self) -> impl Iterator<Item = (&NodeFacts, &DiagnoseResponse)> {
         let nodes = self.nodes.iter();

@@ -1,8 +1,5 @@
-//! The rules that find the problems of a cluster. `libra admin doctor` and the web console each collect [`Facts`], and
-//! call [`judge()`]. So both name the same problems in the same words.
-//!
-//! The same methods of the service produce the facts for both, but they arrive in two ways. The console's node asks its
-//! peers. The command asks each node itself, because it must also work if the nodes cannot reach each other.
+//! The rules that find the problems of a cluster. A node gathers the [`Facts`]. `libra admin doctor` and the web console
+//! pass them to [`judge()`], so both name the same problems in the same words.
 //!
 //! PURE: facts in, findings out.
 

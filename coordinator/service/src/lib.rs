@@ -66,7 +66,7 @@ pub use batches::{BatchFilter, BatchSubmission, FileStream, LogStream, NewFile, 
 pub use caller::{Caller, Identity, Role};
 pub use canonical::body_hash;
 pub use client_kind::client_of_statement;
-pub use cluster::checkup::{Checkup, CheckupChanges, NodeReplies};
+pub use cluster::checkup::{Checkup, CheckupChanges};
 pub use cluster::events::EventReader;
 pub use cluster::health::{ComponentHealth, Health, HealthProbe};
 pub use cluster::node_identity::{Boot, NodeIdentity};

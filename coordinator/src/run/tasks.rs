@@ -12,7 +12,6 @@ use crate::background::{
     leader_note, locks, read_limits, released_uploads, repair, rights, scaling, session_moves,
     session_state, usage,
 };
-use crate::checkups::ask_nodes;
 
 pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> BackgroundTasks {
     let client = ClientOptions {
@@ -34,10 +33,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn("first-token", first_token::run(service(), registry()));
     tasks.spawn("last-uses", service().record_uses());
     let peers = parts.peers.clone();
-    tasks.spawn(
-        "checkups",
-        service().run_checkups(move || ask_nodes(peers.clone())),
-    );
+    tasks.spawn("checkups", service().run_checkups(peers));
 
     // Sessions and statements.
     tasks.spawn("shared-session", keep_shared_session(registry(), service()));

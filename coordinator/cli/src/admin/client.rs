@@ -137,10 +137,6 @@ impl Client {
         self.timeout
     }
 
-    pub(super) fn security(&self) -> &Security {
-        &self.security
-    }
-
     /// Calls `rpc` on the first node that responds. `action` is a verb phrase for errors: "cannot {action}".
     pub(super) async fn call<Q: Clone, A>(
         &mut self,
@@ -258,7 +254,7 @@ impl Client {
         Err(self.node_error(action, endpoint, status).await)
     }
 
-    async fn stub(&self, endpoint: &Address, left: Duration) -> Result<Stub, String> {
+    pub(super) async fn stub(&self, endpoint: &Address, left: Duration) -> Result<Stub, String> {
         match &self.connected {
             Some((connected, stub)) if connected == endpoint => Ok(stub.clone()),
             Some(_) | None => connect(endpoint, left, &self.security).await,
@@ -304,11 +300,7 @@ impl Client {
 }
 
 /// Connects to one node. The error is the message of the operating system.
-pub(super) async fn connect(
-    endpoint: &Address,
-    left: Duration,
-    security: &Security,
-) -> Result<Stub, String> {
+async fn connect(endpoint: &Address, left: Duration, security: &Security) -> Result<Stub, String> {
     let scheme = if security.tls.is_some() {
         "https"
     } else {

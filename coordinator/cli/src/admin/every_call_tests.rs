@@ -27,6 +27,7 @@ const CALLS: &[(&str, &str)] = &[
     ("UndrainNode", "nodes undrain 4"),
     ("TriggerSnapshot", "snapshot"),
     ("Diagnose", "nodes show"),
+    ("GatherFacts", "doctor"),
     ("ListSessions", "sessions list"),
     ("GetSession", "sessions show x"),
     ("MoveSession", "sessions move x --yes"),

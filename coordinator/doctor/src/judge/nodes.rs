@@ -40,13 +40,12 @@ fn reachability(node: &NodeFacts, findings: &mut Findings) {
     let (id, grpc) = (Some(node.id()), &node.entry.grpc);
     match &node.reply {
         Reply::Direct { .. } | Reply::Unknown => {}
-        Reply::Relayed { reason, .. } => findings.add(
+        Reply::CutOff { reason, .. } => findings.add(
             Check::Nodes,
             Severity::Note,
             id,
-            format!("this machine cannot reach it at {grpc} ({reason}), but other nodes can"),
-            "nothing, if this machine need not reach it; its clock was not compared. Otherwise set \
-             an address that this machine can reach with --endpoint",
+            format!("the contacted node cannot reach it at {grpc} ({reason}), but this machine can"),
+"check again; if this does not change, check the network and the certificates between the nodes",
         ),
         Reply::Nothing { reason } if node.entry.state() == NodeState::Unregistered => findings.add(
             Check::Nodes,

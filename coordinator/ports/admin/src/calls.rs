@@ -145,6 +145,7 @@ calls! {
             services.cluster.take_snapshot(caller).await?;
         node diagnoses Observer diagnose(DiagnoseRequest) -> DiagnoseResponse =
             services.cluster.diagnose(caller).await?;
+        here diagnoses Observer gather_facts(GatherFactsRequest) -> GatherFactsResponse;
         here reads User list_sessions(ListSessionsRequest) -> ListSessionsResponse;
         here reads User get_session(GetSessionRequest) -> GetSessionResponse;
         here changes Admin move_session(MoveSessionRequest) -> MoveSessionResponse;

@@ -109,6 +109,18 @@ impl AdminService {
         Ok(status)
     }
 
+    pub(super) async fn gather_facts(
+        &self,
+        caller: &Caller,
+        _: GatherFactsRequest,
+    ) -> Result<GatherFactsResponse, Failure> {
+        Ok(self
+            .services
+            .cluster
+            .gather_facts(caller, &self.peers)
+            .await?)
+    }
+
     pub(super) async fn list_sessions(
         &self,
         caller: &Caller,

@@ -1,4 +1,4 @@
-//! Use case: the problems of the cluster, by the rules of `libra admin doctor`.
+//! Use cases: the facts for `libra admin doctor`, and the problems that the console finds in the same facts.
 //!
 //! While somebody looks at the console, a background task asks the other nodes and Spark again and again. An unwatched
 //! cluster makes no such calls. So the first page is judged by what this node knows alone.
@@ -9,14 +9,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_doctor::{Check, Clock, Facts, Finding, NodeFacts, Reply, Severity, judge};
-use libra_proto::admin::{ClusterStatusResponse, Node, NodeState, ServerState};
+use futures::future::join_all;
+use libra_doctor::{Check, Facts, Finding, Severity, judge};
+use libra_proto::admin::{GatherFactsResponse, NodeReply, ServerState};
+use libra_proto::peer::checkups_client::CheckupsClient;
+use libra_proto::peer::{CheckNodeRequest, CheckNodeResponse};
+use libra_proto::types::NodeId;
+use libra_storage::peer::Peers;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use crate::clock::now_ms;
 use crate::cluster::server_status::ServerReport;
-use crate::{BackgroundService, Caller, ClusterService};
+use crate::{BackgroundService, Caller, ClusterService, ServiceError};
 
 /// The pause between two checkups.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -24,6 +30,8 @@ const PAUSE: Duration = Duration::from_secs(2);
 const WATCHED_FOR: Duration = Duration::from_secs(120);
 /// The deadline for reading this node's own facts.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long another node may take to answer.
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How the cluster is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -36,15 +44,6 @@ pub struct Checkup {
     pub servers_up: usize,
     pub servers_down: usize,
     pub servers_starting: usize,
-}
-
-/// What the other nodes have answered.
-#[derive(Debug, Default)]
-pub struct NodeReplies {
-    /// By node id.
-    pub replies: BTreeMap<u64, Reply>,
-    /// Only the leader knows how far each node lags.
-    pub status_of_leader: Option<ClusterStatusResponse>,
 }
 
 #[derive(Debug, Default)]
@@ -93,7 +92,7 @@ impl ClusterService {
         let latest = checkups.latest.borrow().clone();
         let mut checkup = match latest {
             Some((checkup, _)) => checkup,
-            None => checkup_of(&self.facts(NodeReplies::default()).await),
+            None => checkup_of(self.add_own_facts(GatherFactsResponse::default()).await),
         };
         if caller.may_observe().is_err() {
             checkup.problems.clear();
@@ -106,54 +105,62 @@ impl ClusterService {
         CheckupChanges(self.checkups.latest.subscribe())
     }
 
-    /// Adds what this node knows. Leaves out Spark's promises, because a broken one is only a warning.
-    async fn facts(&self, others: NodeReplies) -> Facts {
-        let NodeReplies {
-            mut replies,
-            status_of_leader,
-        } = others;
+    /// Collects the facts about the cluster now. Needs no quorum.
+    ///
+    /// # Errors
+    /// When the caller is neither an admin nor a viewer.
+    pub async fn gather_facts(
+        &self,
+        caller: &Caller,
+        peers: &Peers,
+    ) -> Result<GatherFactsResponse, ServiceError> {
+        caller.may_observe()?;
+        let limit = NODE_TIMEOUT.min(caller.time_left() / 3);
+        let brief = Caller::anonymous(Instant::now() + limit);
+        let has_quorum =
+            async { self.core.leader().is_some() && self.core.catch_up(&brief).await.is_ok() };
+        let (others, has_quorum) = tokio::join!(ask_nodes(peers, limit), has_quorum);
+        let mut facts = self.add_own_facts(others).await;
+        if !has_quorum {
+            // The caller's token may be revoked, so nothing about the work of users is shown.
+            facts.cluster = Some(self.cluster());
+            facts.locks.clear();
+            facts.server_groups.clear();
+        }
+        Ok(facts)
+    }
+
+    async fn add_own_facts(&self, mut facts: GatherFactsResponse) -> GatherFactsResponse {
         let this_node = Caller::anonymous(Instant::now() + READ_TIMEOUT).with_stale_reads(true);
-        if let Ok(diagnosis) = self.diagnose(&this_node).await {
-            replies.insert(
-                diagnosis.node_id,
-                Reply::Direct {
-                    diagnosis: Box::new(diagnosis),
-                    clock: Clock::default(),
-                },
-            );
-        }
-        let cluster = status_of_leader.unwrap_or_else(|| self.cluster());
-        let nodes = cluster.nodes.iter().map(|entry| NodeFacts {
-            reply: replies
-                .remove(&entry.node_id)
-                .unwrap_or_else(|| assumed_reply(entry)),
-            entry: entry.clone(),
-        });
-        let nodes = nodes.collect();
-        Facts {
-            nodes,
-            cluster,
-            promises: Vec::new(),
-            locks: self.servers.locks(&this_node).await.unwrap_or_default(),
-            server_groups: self
-                .servers
-                .server_groups(&this_node)
-                .await
-                .unwrap_or_default(),
-        }
+        let reply = NodeReply {
+            sent_at_ms: now_ms(),
+            diagnosis: self.diagnose(&this_node).await.ok(),
+            received_at_ms: now_ms(),
+            error: String::new(),
+        };
+        facts.replies.insert(self.core.options.node_id.0, reply);
+        facts.cluster.get_or_insert_with(|| self.cluster());
+        facts.locks = self.servers.locks(&this_node).await.unwrap_or_default();
+        facts.server_groups = self
+            .servers
+            .server_groups(&this_node)
+            .await
+            .unwrap_or_default();
+        facts
     }
 }
 
 impl BackgroundService {
     /// Repeats the checkup while somebody watches. Never returns.
-    pub async fn run_checkups<F: Future<Output = NodeReplies>>(self, ask_nodes: impl Fn() -> F) {
+    pub async fn run_checkups(self, peers: Peers) {
         let checkups = &self.cluster.checkups;
         loop {
             checkups.asked.notified().await;
             while checkups.is_watched() {
-                let (nodes, servers) = tokio::join!(ask_nodes(), self.cluster.ask_servers());
+                let (nodes, servers) =
+                    tokio::join!(ask_nodes(&peers, NODE_TIMEOUT), self.cluster.ask_servers());
                 let new = Some((
-                    checkup_of(&self.cluster.facts(nodes).await),
+                    checkup_of(self.cluster.add_own_facts(nodes).await),
                     Arc::new(servers),
                 ));
                 checkups
@@ -166,20 +173,53 @@ impl BackgroundService {
     }
 }
 
-/// What stands for the reply of a node that was not asked.
-fn assumed_reply(node: &Node) -> Reply {
-    if node.state() == NodeState::Down {
-        Reply::Nothing {
-            reason: "its lease has expired".to_owned(),
-        }
-    } else {
-        Reply::Unknown
+/// Asks all other nodes at once, so that dead nodes do not delay the others.
+async fn ask_nodes(peers: &Peers, limit: Duration) -> GatherFactsResponse {
+    let sent_at_ms = now_ms();
+    let calls = peers.others().into_iter().map(|it| async move {
+        (
+            it.node_id,
+            ask_node(peers, it.node_id, limit).await,
+            now_ms(),
+        )
+    });
+    let mut facts = GatherFactsResponse::default();
+    for (node, answer, received_at_ms) in join_all(calls).await {
+        let error = answer.as_ref().err().cloned().unwrap_or_default();
+        let CheckNodeResponse { diagnosis, cluster } = answer.unwrap_or_default();
+        facts.cluster = facts.cluster.or(cluster.filter(|it| it.from_leader));
+        facts.replies.insert(
+            node.0,
+            NodeReply {
+                diagnosis,
+                error,
+                sent_at_ms,
+                received_at_ms,
+            },
+        );
+    }
+    facts
+}
+
+async fn ask_node(
+    peers: &Peers,
+    node: NodeId,
+    limit: Duration,
+) -> Result<CheckNodeResponse, String> {
+    let mut client = CheckupsClient::new(peers.calls_channel(node).map_err(|it| it.to_string())?);
+    let call = peers.peer_identity().call(node);
+    match timeout(limit, client.check_node(CheckNodeRequest { call })).await {
+        Ok(Ok(response)) => Ok(response.into_inner()),
+        Ok(Err(status)) => Err(status.message().to_owned()),
+        Err(_) => Err(format!("no answer within {} s", limit.as_secs())),
     }
 }
 
-fn checkup_of(facts: &Facts) -> Checkup {
+/// Leaves out Spark's promises, because a broken one is only a warning.
+fn checkup_of(gathered: GatherFactsResponse) -> Checkup {
+    let facts = Facts::new(gathered, Vec::new());
     let mut checkup = Checkup {
-        problems: judge(facts),
+        problems: judge(&facts),
         ..Checkup::default()
     };
     checkup

@@ -123,7 +123,7 @@ fn healthy(nodes: u64) -> Facts {
 /// The diagnosis of the last node, for changes.
 fn last_diagnosis(facts: &mut Facts) -> &mut DiagnoseResponse {
     match &mut facts.nodes.last_mut().unwrap().reply {
-        Reply::Direct { diagnosis, .. } | Reply::Relayed { diagnosis, .. } => diagnosis,
+        Reply::Direct { diagnosis, .. } | Reply::CutOff { diagnosis, .. } => diagnosis,
         Reply::Nothing { .. } | Reply::Unknown => panic!("it says something"),
     }
 }

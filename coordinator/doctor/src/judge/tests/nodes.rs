@@ -47,9 +47,9 @@ pub(super) const ROWS: &[Row] = &[
         ],
     ),
     (
-        "a node is reached by the others only",
+        "a node is reached by the command only",
         |facts| {
-            facts.nodes[2].reply = Reply::Relayed {
+            facts.nodes[2].reply = Reply::CutOff {
                 diagnosis: Box::new(diagnosis(3)),
                 reason: "Connection refused".to_owned(),
             };
@@ -58,7 +58,7 @@ pub(super) const ROWS: &[Row] = &[
             Nodes,
             Note,
             Some(3),
-            "this machine cannot reach it at host-3:9090",
+            "the contacted node cannot reach it at host-3:9090",
         )],
     ),
     (

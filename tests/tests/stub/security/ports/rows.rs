@@ -261,6 +261,7 @@ fn admin(job: &str) -> Vec<Row> {
     vec![
         ("ClusterStatus", KNOWN, empty()),
         ("Diagnose", OBSERVE, empty()),
+        ("GatherFacts", OBSERVE, empty()),
         ("AddNode", ADMINISTER, empty()),
         ("PromoteNode", ADMINISTER, empty()),
         ("RemoveNode", ADMINISTER, empty()),
