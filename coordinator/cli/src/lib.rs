@@ -21,7 +21,6 @@ mod url;
 mod usage;
 
 use std::io::{self, Write as _};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use arguments::{ClientCommand, escape_sql_comments};
 pub use report::Failure;
@@ -56,8 +55,8 @@ pub fn tell(line: &str) {
 
 /// Milliseconds since the Unix epoch; 0 if the clock is set to an earlier time.
 fn now_ms() -> u64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    chrono::Utc::now()
+        .timestamp_millis()
+        .try_into()
+        .unwrap_or(0)
 }

@@ -130,43 +130,43 @@ enum AdminCommand {
     /// Shows the leader, the state of the nodes, and how many sessions and statements there are.
     Status(nodes::StatusArguments),
     /// The nodes: list, show, add, promote, remove, drain, undrain, transfer leadership.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Nodes(nodes::NodesCommand),
     /// The sessions: list, show, move, rebalance, close.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Sessions(sessions::SessionsCommand),
     /// The statements: list, show, cancel.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Statements(statements::StatementsCommand),
     /// The pools: list, set, remove, pause, resume.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Pools(pools::PoolsCommand),
     /// The groups of Spark servers: list, show, set, replace, remove.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     ServerGroups(server_groups::ServerGroupsCommand),
     /// The Spark servers: list, promises, add, set, drain, undrain, remove.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Servers(servers::ServersCommand),
     /// The locks of tables: list, release.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Locks(locks::LocksCommand),
     /// The settings of the cluster: list, set, reset.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Settings(settings::SettingsCommand),
     /// The users: list, show, disable, enable, hand-over.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Users(users::UsersCommand),
     /// The groups of users: list, add, remove.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Groups(groups::GroupsCommand),
     /// The tokens: list, create, revoke.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Tokens(tokens::TokensCommand),
     /// The rights on tables: list, missing, grant, revoke.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Rights(rights::RightsCommand),
     /// The certificates of nodes and users: create.
-    #[command(subcommand, arg_required_else_help = true)]
+    #[command(subcommand)]
     Certificates(certificates::CertificatesCommand),
     /// Makes a node write a snapshot of its registry now.
     Snapshot(nodes::SnapshotArguments),

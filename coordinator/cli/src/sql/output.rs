@@ -76,7 +76,7 @@ async fn write_table(client: &Client, job: &str, expanded: bool) -> Result<(), S
         text = layout.rows(&page.rows);
     }
     sink.write(layout.foot().as_bytes()).await?;
-    sink.end()
+    sink.flush()
 }
 
 /// Streams the result of a running statement, as lines of JSON.
@@ -154,7 +154,7 @@ impl<'a> ResultStream<'a> {
             text = layout.rows(&rows_of(&lines)?);
         }
         sink.write(layout.foot().as_bytes()).await?;
-        sink.end()
+        sink.flush()
     }
 }
 
@@ -188,7 +188,7 @@ async fn write_json(client: &Client, job: &str) -> Result<(), SqlError> {
         page = client.page(job, next, PAGE_ROWS).await?;
     }
     sink.write(b"\n]}\n").await?;
-    sink.end()
+    sink.flush()
 }
 
 /// Formats the rows of a page as JSON, one row per line. The values are copied unchanged from the response.
@@ -209,7 +209,7 @@ async fn download(client: &Client, job: &str, accept: &'static str) -> Result<()
     while let Some(chunk) = download.chunk().await? {
         sink.write(&chunk).await?;
     }
-    sink.end()
+    sink.flush()
 }
 
 #[cfg(test)]

@@ -61,11 +61,6 @@ impl Sink {
         }
         io::stdout().flush().map_err(SqlError::Output)
     }
-
-    /// Ends the output, and flushes it.
-    pub(super) fn end(self) -> Result<(), SqlError> {
-        self.flush()
-    }
 }
 
 impl Drop for Sink {

@@ -2,8 +2,6 @@
 //!
 //! PURE: findings in, a document out.
 
-use std::collections::BTreeSet;
-
 use chrono::{DateTime, Utc};
 use clap::ValueEnum;
 use libra_doctor::{Check, Facts, Finding, Severity};
@@ -51,7 +49,6 @@ fn tone(result: &str) -> Tone {
 
 impl Report {
     pub(super) fn new(facts: &Facts, findings: Vec<Finding>, ignored: &[Check]) -> Self {
-        let ignored: BTreeSet<Check> = ignored.iter().copied().collect();
         let kept: Vec<Finding> = findings
             .into_iter()
             .filter(|found| !ignored.contains(&found.check))
@@ -101,26 +98,18 @@ impl Report {
     }
 
     fn verdict(&self) -> String {
-        let of = |severity| {
+        let counts = [Severity::Problem, Severity::Warning].map(|severity| {
             let found = self
                 .findings
                 .iter()
-                .filter(|found| found.severity == severity);
-            u64::try_from(found.count()).unwrap_or(u64::MAX)
-        };
-        let (problems, warnings) = (of(Severity::Problem), of(Severity::Warning));
-        match (problems, warnings) {
-            (0, 0) => "no problems found".to_owned(),
-            (0, warnings) => count(warnings, "warning"),
-            (problems, 0) => count(problems, "problem"),
-            (problems, warnings) => {
-                format!(
-                    "{}, {}",
-                    count(problems, "problem"),
-                    count(warnings, "warning")
-                )
-            }
+                .filter(|it| it.severity == severity)
+                .count();
+            (found > 0).then(|| count(found as u64, &json_name(severity)))
+        });
+        if self.healthy {
+            return "no problems found".to_owned();
         }
+        counts.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
 }
 
