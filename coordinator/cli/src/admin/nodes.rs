@@ -4,9 +4,9 @@ use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_proto::admin::{
-    AddNodeRequest, ClusterStatusRequest, ClusterStatusResponse, DiagnoseRequest, DrainNodeRequest,
-    Member, Node, PromoteNodeRequest, RemoveNodeRequest, Totals, TransferLeadershipRequest,
-    TriggerSnapshotRequest, UndrainNodeRequest,
+    AddNodeRequest, ChangeMembersResponse, ClusterStatusRequest, ClusterStatusResponse,
+    DiagnoseRequest, DrainNodeRequest, Member, Node, PromoteNodeRequest, RemoveNodeRequest, Totals,
+    TransferLeadershipRequest, TriggerSnapshotRequest, UndrainNodeRequest,
 };
 use libra_proto::types::Address;
 use serde::Serialize;
@@ -165,7 +165,7 @@ pub(super) async fn nodes(
                      promote {node}"
                 )
             };
-            show_members(sink, &done, response.members)
+            sink.show(&Change::new(done, None, response))
         }
         NodesCommand::Promote(NodeArguments { node }) => promote(client, sink, node).await,
         NodesCommand::Remove(SureNodeArguments {
@@ -177,7 +177,7 @@ pub(super) async fn nodes(
             let request = RemoveNodeRequest { node_id: node };
             let response = call!(client, &action, remove_node(request))?;
             let done = format!("node {node} is no longer in the cluster: you can stop its process");
-            show_members(sink, &done, response.members)
+            sink.show(&Change::new(done, None, response))
         }
         NodesCommand::Drain(arguments) => drain(client, sink, arguments).await,
         NodesCommand::Undrain(NodeArguments { node }) => {
@@ -198,16 +198,12 @@ pub(super) async fn nodes(
     }
 }
 
-fn show_members(sink: &Sink, done: &str, members: Vec<Member>) -> Result<(), AdminError> {
-    sink.show(&Change::new(done, None, Members { members }))
-}
-
 async fn promote(client: &mut Client, sink: &Sink, node: u64) -> Result<(), AdminError> {
     let action = format!("promote node {node}");
     let request = PromoteNodeRequest { node_id: node };
     let response = call!(client, &action, promote_node(request))?;
     let done = format!("node {node} has a vote");
-    show_members(sink, &done, response.members)
+    sink.show(&Change::new(done, None, response))
 }
 
 /// Asks for confirmation before a node loses its sessions and its leadership.
@@ -306,12 +302,7 @@ struct Nodes {
     nodes: Vec<Node>,
 }
 
-#[derive(Debug, Clone, Serialize)]
-struct Members {
-    members: Vec<Member>,
-}
-
-impl Printable for Members {
+impl Printable for ChangeMembersResponse {
     fn page(&self, _now: DateTime<Utc>) -> Page {
         let row = |member: &Member| {
             let vote = if member.voter { "voter" } else { "learner" };

@@ -129,12 +129,12 @@ macro_rules! calls {
 
 calls! {
     |services, caller, request| {
-        here changes Admin add_node(AddNodeRequest) -> AddNodeResponse =
-            AddNodeResponse { members: services.cluster.add_node(caller, node(request.node_id)?, request.address).await? };
-        here changes Admin promote_node(PromoteNodeRequest) -> PromoteNodeResponse =
-            PromoteNodeResponse { members: services.cluster.promote_node(caller, node(request.node_id)?).await? };
-        here changes Admin remove_node(RemoveNodeRequest) -> RemoveNodeResponse =
-            RemoveNodeResponse { members: services.cluster.remove_node(caller, node(request.node_id)?).await? };
+        here changes Admin add_node(AddNodeRequest) -> ChangeMembersResponse =
+            services.cluster.add_node(caller, node(request.node_id)?, request.address).await?;
+        here changes Admin promote_node(PromoteNodeRequest) -> ChangeMembersResponse =
+            services.cluster.promote_node(caller, node(request.node_id)?).await?;
+        here changes Admin remove_node(RemoveNodeRequest) -> ChangeMembersResponse =
+            services.cluster.remove_node(caller, node(request.node_id)?).await?;
         leader changes Admin transfer_leadership(TransferLeadershipRequest) -> TransferLeadershipResponse =
             services.cluster.transfer_leadership(caller, node_opt(request.to_node)).await?;
         leader changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse =

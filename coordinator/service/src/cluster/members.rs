@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::clock::now_ms;
 use libra_config::{Address, InvalidAddress};
 use libra_proto::admin::{
-    DrainNodeResponse, Member, TransferLeadershipResponse, TriggerSnapshotResponse,
+    ChangeMembersResponse, DrainNodeResponse, TransferLeadershipResponse, TriggerSnapshotResponse,
 };
 use libra_proto::registry::{DrainNode, NodeState, RejectionCode, RemoveNode, command};
 use libra_proto::types::NodeId;
@@ -40,7 +40,7 @@ impl ClusterService {
         caller: &Caller,
         node: NodeId,
         address: String,
-    ) -> Result<Vec<Member>, ServiceError> {
+    ) -> Result<ChangeMembersResponse, ServiceError> {
         caller.may_administer()?;
         if address.parse::<Address>().is_err() {
             let allowed = InvalidAddress.to_string();
@@ -61,7 +61,7 @@ impl ClusterService {
         &self,
         caller: &Caller,
         node: NodeId,
-    ) -> Result<Vec<Member>, ServiceError> {
+    ) -> Result<ChangeMembersResponse, ServiceError> {
         caller.may_administer()?;
         self.handle_for_changes(caller).promote(node).await?;
         self.core
@@ -77,7 +77,7 @@ impl ClusterService {
         &self,
         caller: &Caller,
         node: NodeId,
-    ) -> Result<Vec<Member>, ServiceError> {
+    ) -> Result<ChangeMembersResponse, ServiceError> {
         caller.may_administer()?;
         let members = self.core.registry.handle.status().members;
         let mut voters = members.iter().filter(|member| member.voter);
@@ -116,9 +116,11 @@ impl ClusterService {
         self.core.registry.handle.with_change_timeout(limit)
     }
 
-    fn members(&self) -> Vec<Member> {
+    fn members(&self) -> ChangeMembersResponse {
         let members = self.core.registry.handle.status().members;
-        members.into_iter().map(member).collect()
+        ChangeMembersResponse {
+            members: members.into_iter().map(member).collect(),
+        }
     }
 
     /// Transfers leadership to the node `to`. `None` = the voter that lacks the fewest log entries. Only the leader
