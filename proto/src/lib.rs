@@ -29,6 +29,7 @@ pub mod parameters;
 pub mod safety;
 pub mod secrets;
 pub mod sql;
+pub mod text;
 pub mod trace;
 pub mod types;
 

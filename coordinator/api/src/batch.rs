@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use libra_proto::registry::{self, BatchRecord};
+use libra_proto::text::hex;
 use libra_proto::types::BatchId;
 use libra_proto::{admin, secrets};
 use serde::{Deserialize, Serialize};
@@ -348,8 +349,4 @@ impl From<Batch> for admin::Statement {
             ..Self::default()
         }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use libra_proto::secrets;
+use libra_proto::text::truncated;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use utoipa::ToSchema;
@@ -103,10 +104,7 @@ impl FieldError {
     ) -> Self {
         let (field, value): (String, String) = (field.into(), value.into());
         let value = secrets::redact_setting(&field, &value);
-        let shown = match value.char_indices().nth(SHOWN_VALUE_CHARS) {
-            Some((end, _)) => format!("{}…", &value[..end]),
-            None => value.into_owned(),
-        };
+        let shown = truncated(&value, SHOWN_VALUE_CHARS);
         Self {
             field,
             value: shown,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use libra_proto::secrets::{self, REDACTED, is_secret};
+use libra_proto::text::truncated;
 
 use super::declaration::Bind;
 use super::error::{InvalidValue, Origin};
@@ -254,11 +255,7 @@ const MAX_SHOWN: usize = 120;
 
 /// Puts a text for a message on one line, and cuts it if it is long.
 pub fn shorten(text: &str) -> String {
-    let line = text.replace(char::is_control, " ");
-    match line.char_indices().nth(MAX_SHOWN) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line,
-    }
+    truncated(&text.replace(char::is_control, " "), MAX_SHOWN)
 }
 
 /// Words in the names of keys whose values are secret.

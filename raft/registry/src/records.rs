@@ -10,6 +10,7 @@ use libra_proto::registry::{
     ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings,
     SnapshotRecord, StatementRecord, StatementState, TokenRecord, UserRecord,
 };
+use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
 use libra_proto::types::{BatchId, JobId};
 use xxhash_rust::xxh3::xxh3_128;
@@ -247,8 +248,7 @@ pub fn session_key(key: &str, body_hash: &[u8]) -> String {
     if key.is_empty() {
         return String::new();
     }
-    let hex: String = body_hash.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("{key}\n{hex}")
+    format!("{key}\n{}", hex(body_hash))
 }
 
 /// Splits a string made by [`session_key`] into its two parts: the key, and the hash in hex. If there is no hash, the

@@ -25,6 +25,7 @@ use libra_proto::events::event::Kind;
 use libra_proto::json::rfc3339;
 use libra_proto::registry::BatchRecord;
 use libra_proto::secrets;
+use libra_proto::text::truncated;
 use libra_proto::types::{BatchId, JobId, UserName};
 use rustix::fs::{Access, access};
 use serde::Serialize;
@@ -78,7 +79,7 @@ impl Core {
         }
         let client = client.map(|client| client.to_string());
         let more = [
-            ("request", json!(shortened(request))),
+            ("request", json!(truncated(request, MAX_REQUEST_CHARS))),
             ("outcome", json!(error.code.kind().name)),
         ];
         let (user, client) = (user.unwrap_or_default(), client.unwrap_or_default());
@@ -346,14 +347,4 @@ pub fn describe_change(kind: &Kind) -> Option<(&'static str, Value)> {
         Kind::Restored(it) => of("restored", it),
         _ => None,
     }
-}
-
-/// Returns the beginning of a request, with `…` if the rest was cut off.
-fn shortened(request: &str) -> String {
-    let mut chars = request.chars();
-    let mut text: String = chars.by_ref().take(MAX_REQUEST_CHARS).collect();
-    if chars.next().is_some() {
-        text.push('…');
-    }
-    text
 }

@@ -16,6 +16,7 @@ use libra_proto::registry::{
     StatementError, UpdateBatch, applied, command,
 };
 use libra_proto::secrets;
+use libra_proto::text::hex;
 use libra_proto::types::{BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, timeout_at};
@@ -413,7 +414,7 @@ fn secret_of(batch: &BatchRecord) -> &[u8] {
 /// The secret with which a program takes locks. It must not get its driver's secret, which can end the batch.
 fn program_secret(batch: &BatchRecord) -> String {
     let hash = Sha256::digest([b"locks", secret_of(batch)].concat());
-    hash.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex(&hash)
 }
 
 fn has_driver(batch: &BatchRecord, process_id: &str, secret_hash: &[u8]) -> bool {

@@ -9,6 +9,7 @@ use libra_proto::registry::{self, BatchRecord};
 use libra_proto::types::BatchId;
 use libra_storage::history::BatchSearch;
 
+use crate::clock::millis;
 use crate::{BatchService, Caller, ServiceError, StatementFilter};
 
 /// Which batches to list.
@@ -118,7 +119,7 @@ impl BatchService {
         ended_within: Duration,
     ) -> Result<Vec<Arc<BatchRecord>>, ServiceError> {
         self.core.catch_up(caller).await?;
-        let within_ms = u64::try_from(ended_within.as_millis()).unwrap_or(u64::MAX);
+        let within_ms = millis(ended_within);
         let since_ms = self.core.now_ms().saturating_sub(within_ms);
         let mut batches: Vec<_> = self.core.view(|registry| {
             let all = registry.batches_before(BatchId(u64::MAX));

@@ -178,11 +178,7 @@ fn validate(
         let allowed = format!("at most {MAX_PROGRAM_BYTES} bytes together with files and settings");
         errors.push(FieldError::new("args", format!("{bytes} bytes"), allowed));
     }
-    if errors.is_empty() {
-        Ok(())
-    } else {
-        Err(ServiceError::invalid_fields(errors))
-    }
+    ServiceError::check_fields(errors)
 }
 
 fn is_plain_name(name: &str) -> bool {

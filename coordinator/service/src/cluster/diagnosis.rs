@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::clock::now_ms;
+use crate::clock::{millis, now_ms};
 use libra_actors::session::Plugin;
 use libra_config::{Address, Config, DeployMode, Key};
 use libra_proto::admin::{
@@ -18,7 +18,6 @@ use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
 
 use crate::cluster::listeners;
-use crate::cluster::nodes::millis;
 use crate::{Caller, ClusterService, ServiceError, SettingView};
 
 /// The report waits at most this long for a leader.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::time::Duration;
 
-use crate::clock::now_ms;
+use crate::clock::{millis, now_ms};
 use libra_actors::lease::{LeaseView, Liveness, NodeLiveness};
 use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_proto::admin::{
@@ -354,8 +354,4 @@ fn kept_slots(registry: &Registry, now_ms: u64) -> Vec<KeptSlot> {
         })
     });
     kept.collect()
-}
-
-pub(crate) fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

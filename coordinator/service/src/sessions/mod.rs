@@ -466,9 +466,5 @@ fn validate(new: &NewSession, launched: Option<&Spark>) -> Result<(), ServiceErr
             allowed,
         ));
     }
-    if errors.is_empty() {
-        Ok(())
-    } else {
-        Err(ServiceError::invalid_fields(errors))
-    }
+    ServiceError::check_fields(errors)
 }

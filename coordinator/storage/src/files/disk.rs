@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
+use libra_proto::text::hex;
 use libra_proto::types::BatchId;
 use tempfile::{NamedTempFile, TempPath};
 
-use super::{BatchFileError, BatchFileKey, StoredBatchFile, hex};
+use super::{BatchFileError, BatchFileKey, StoredBatchFile};
 
 const LOGS: &str = "logs";
 const CONTENTS: &str = "contents";

@@ -19,6 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use libra_proto::peer::BatchFileId;
 use libra_proto::peer::batch_file_id::Kind;
+use libra_proto::text::hex;
 use libra_proto::types::BatchId;
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
@@ -240,8 +241,4 @@ impl Upload {
         files.write(move || part.finish(&path)).await??;
         Ok(sha256)
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -9,6 +9,7 @@ use libra_api::{Timestamp, readable_bytes};
 use libra_proto::admin::WaitReason;
 use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
 use libra_proto::secrets;
+use libra_proto::text::truncated;
 use libra_service::clock::now_ms;
 use libra_service::{StatementSnapshot, client_of_statement, without_dbt_comment};
 use maud::{Markup, html};
@@ -82,19 +83,8 @@ pub(super) fn state(label: &str) -> Markup {
 
 /// The beginning of a text, on one line.
 pub(super) fn excerpt(text: &str) -> String {
-    let mut line = String::new();
-    for word in text.split_whitespace() {
-        if !line.is_empty() {
-            line.push(' ');
-        }
-        line.push_str(word);
-        if let Some((end, _)) = line.char_indices().nth(MAX_EXCERPT_CHARS) {
-            line.truncate(end);
-            line.push('…');
-            break;
-        }
-    }
-    line
+    let words: Vec<_> = text.split_whitespace().take(MAX_EXCERPT_CHARS).collect();
+    truncated(&words.join(" "), MAX_EXCERPT_CHARS)
 }
 
 /// The class of an error and the first line of its message.
