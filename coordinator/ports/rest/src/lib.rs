@@ -68,7 +68,7 @@ pub fn start(
     options: HttpOptions,
     metrics: Metrics,
 ) -> PortServer {
-    let router = router_with(front, services, options.clone(), metrics);
+    let router = router_with(Api::new(front, services, options.clone(), metrics));
     let closing = CancellationToken::new();
     let served = serve_http(connections, router, options.server(), closing.clone());
     PortServer::start(closing, options.shutdown_grace + END_MARGIN, served)

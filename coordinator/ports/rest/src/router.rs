@@ -24,17 +24,11 @@ pub fn router(services: Services, options: HttpOptions) -> Router {
         services.auth.clone(),
         metrics.registry(),
     );
-    router_with(front, services, options, metrics)
+    router_with(Api::new(front, services, options, metrics))
 }
 
 /// Creates the routes of a node, with metrics that other parts of the node share.
-pub(super) fn router_with(
-    front: Front,
-    services: Services,
-    options: HttpOptions,
-    metrics: Metrics,
-) -> Router {
-    let api = Api::new(front, services, options, metrics);
+pub(super) fn router_with(api: Api) -> Router {
     let routes = Router::new()
         .merge(api_routes(&api))
         .merge(Router::from(actuator::routes()))

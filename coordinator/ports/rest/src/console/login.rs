@@ -24,6 +24,7 @@ use super::assets::SCRIPT;
 use crate::Api;
 use crate::browser::{TOKEN, check_origin, cookie, set_cookie};
 use crate::extract::Query;
+use crate::extract::headers::text_of;
 use crate::layers::authenticate::RequestCredentials;
 use crate::layers::problems::KeepBody;
 use crate::problem::Problem;
@@ -98,8 +99,7 @@ pub(crate) async fn pages_to_login<F: Future<Output = Response>>(
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
-    let accept = request.headers().get(header::ACCEPT);
-    let accept = accept.and_then(|value| value.to_str().ok());
+    let accept = text_of(request.headers(), header::ACCEPT);
     let is_page = request.method() == Method::GET
         && accept.is_some_and(|accept| accept.contains("text/html"))
         && !request.uri().path().starts_with("/api/");

@@ -9,7 +9,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use super::explain::{explain, shown};
-use super::headers::idempotency_key;
+use super::headers::{idempotency_key, text_of};
 use crate::Api;
 use crate::extract::accept::JSON;
 use crate::problem::Problem;
@@ -102,8 +102,8 @@ async fn read(request: Request, api: &Api) -> Result<Bytes, Problem> {
         .core
         .holder(caller)
         .hold(Limit::RequestBytes, 0)?;
-    let announced = request.headers().get(header::CONTENT_LENGTH);
-    let announced = announced.and_then(|v| v.to_str().ok()?.parse::<usize>().ok());
+    let announced =
+        text_of(request.headers(), header::CONTENT_LENGTH).and_then(|it| it.parse::<usize>().ok());
     let too_large = || {
         let value = announced.map_or_else(
             || format!("more than {limit} bytes"),

@@ -1,5 +1,6 @@
 //! The request headers of the API.
 
+use http::header::AsHeaderName;
 use http::{HeaderMap, header};
 use libra_proto::registry::StatementSource;
 use uuid::Uuid;
@@ -17,6 +18,11 @@ pub(crate) const LAST_EVENT_ID: &str = "last-event-id";
 
 /// The product name of `libra sql` in `User-Agent`, before the slash and the version.
 pub(crate) const CLI_AGENT: &str = "libra-sql";
+
+/// The first value of a header. `None` if it is missing, or is not visible ASCII.
+pub(crate) fn text_of(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    headers.get(name)?.to_str().ok()
+}
 
 fn single<'a>(
     headers: &'a HeaderMap,
@@ -59,8 +65,7 @@ pub(crate) fn client_session(headers: &HeaderMap) -> Result<Option<Uuid>, Proble
 
 /// Determines from `User-Agent` which type of client has sent a statement.
 pub fn source(headers: &HeaderMap) -> StatementSource {
-    let agent = headers.get(header::USER_AGENT);
-    let product = agent.and_then(|agent| agent.to_str().ok()?.split('/').next());
+    let product = text_of(headers, header::USER_AGENT).and_then(|it| it.split('/').next());
     if product == Some(CLI_AGENT) {
         StatementSource::Cli
     } else {

@@ -20,10 +20,6 @@ pub(crate) struct Arrival(pub(crate) Instant);
 #[derive(Debug, Clone)]
 pub(crate) struct RequestId(pub(crate) HeaderValue);
 
-/// The route of a request, which [`remember_route`] adds to the response.
-#[derive(Debug, Clone)]
-struct Route(MatchedPath);
-
 /// Adds the matched route to the response, for the layers outside the router.
 pub(crate) async fn remember_route<F: Future<Output = Response>>(
     request: Request,
@@ -32,7 +28,7 @@ pub(crate) async fn remember_route<F: Future<Output = Response>>(
     let route = request.extensions().get::<MatchedPath>().cloned();
     let mut response = next(request).await;
     if let Some(route) = route {
-        response.extensions_mut().insert(Route(route));
+        response.extensions_mut().insert(route);
     }
     response
 }
@@ -59,8 +55,8 @@ pub(crate) async fn observe<F: Future<Output = Response>>(
     let mut response = next(request).instrument(span.clone()).await;
     drop(active);
     response.headers_mut().insert(X_REQUEST_ID, id);
-    let route = response.extensions().get::<Route>();
-    let route = route.map_or("unmatched", |Route(path)| path.as_str());
+    let route = response.extensions().get::<MatchedPath>();
+    let route = route.map_or("unmatched", MatchedPath::as_str);
     let status = response.status();
     let elapsed = arrival.elapsed();
     let metrics = api.metrics();

@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, Method, StatusCode, header};
 
 use super::observe::RequestId;
+use crate::extract::headers::text_of;
 use crate::problem::{PROBLEM_JSON, Problem};
 
 /// Marks an error response whose body must not be replaced. For example, health checks have their own body.
@@ -64,8 +65,7 @@ fn finish(response: Response, method: &Method, body: Vec<u8>) -> Response {
 
 /// Adds OPTIONS to the header `Allow`, in which axum lists only the methods with handlers.
 fn allow_options(response: &mut Response) {
-    let allowed = response.headers().get(header::ALLOW);
-    let allowed = allowed.and_then(|v| v.to_str().ok()).unwrap_or_default();
+    let allowed = text_of(response.headers(), header::ALLOW).unwrap_or_default();
     let mut methods: Vec<&str> = allowed.split(',').map(str::trim).collect();
     methods.retain(|m| !m.is_empty());
     methods.push("OPTIONS");

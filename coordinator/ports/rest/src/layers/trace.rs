@@ -6,7 +6,7 @@
 use axum::extract::{MatchedPath, Request};
 use axum::response::Response;
 use http::{HeaderName, HeaderValue};
-use libra_proto::trace::{self, TARGET, TraceContext};
+use libra_proto::trace::{self, TARGET};
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
@@ -14,10 +14,6 @@ use tracing::{Instrument as _, Span};
 const TRACERESPONSE: HeaderName = HeaderName::from_static("traceresponse");
 /// Only requests whose path begins with this prefix are traced.
 const TRACED_PREFIX: &str = "/api/";
-
-/// The trace context of the request. Statements store it, because they can outlive the request.
-#[derive(Debug, Clone)]
-pub(crate) struct RequestTrace(pub(crate) TraceContext);
 
 /// Traces a request. Must run inside the router, because the span needs the matched route.
 pub(crate) async fn traced<F: Future<Output = Response>>(
@@ -37,8 +33,8 @@ pub(crate) async fn traced<F: Future<Output = Response>>(
     };
     // The request's log lines get the trace id too.
     Span::current().record("trace_id", context.trace());
-    let trace = RequestTrace(context.clone());
-    request.extensions_mut().insert(trace);
+    // Statements store the context, because they can outlive the request.
+    request.extensions_mut().insert(context.clone());
     let mut response = next(request).instrument(span.clone()).await;
     if span.is_disabled() {
         return response;
@@ -80,8 +76,8 @@ mod tests {
     const PARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
     async fn seen(path: &str, parent: &str) -> (String, bool) {
-        let handler = |context: Option<Extension<RequestTrace>>| async move {
-            let context = context.map(|Extension(RequestTrace(context))| context.to_string());
+        let handler = |context: Option<Extension<trace::TraceContext>>| async move {
+            let context = context.map(|Extension(context)| context.to_string());
             context.unwrap_or_default()
         };
         let router = Router::new()

@@ -37,6 +37,7 @@ use tokio::time::{Instant, sleep};
 use crate::Api;
 use crate::extract::JsonBody;
 use crate::extract::accept::{EVENTS, JSON};
+use crate::extract::headers::text_of;
 use crate::layers::authenticate::RequestCredentials;
 use crate::problem::Problem;
 use crate::routes::unbuffered;
@@ -108,7 +109,7 @@ async fn call_tool(
         ignored = std::mem::take(&mut arguments.ignored);
         call.start(agent, message.tool(), arguments).await
     };
-    let takes_events = protocol::text_of(headers, "accept").is_some_and(|it| it.contains(EVENTS));
+    let takes_events = text_of(headers, "accept").is_some_and(|it| it.contains(EVENTS));
     let started = Box::pin(starting).await;
     let answer = match started {
         Ok(Started::Waiting(bookmark, until)) if takes_events => {
@@ -148,7 +149,7 @@ async fn resume(State(api): State<Api>, parts: Parts) -> Result<Response, Proble
     let (access, caller) =
         authenticate(&api, &parts, arrival, Access::caller_for_statement).await?;
     // Without this header, the client asks for messages of the server's own. Libra sends none.
-    let Some(event_id) = protocol::text_of(&parts.headers, "last-event-id") else {
+    let Some(event_id) = text_of(&parts.headers, "last-event-id") else {
         return Ok((StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, "POST")]).into_response());
     };
     let (bookmark, request_id) = Bookmark::parse(event_id).ok_or_else(|| {

@@ -10,8 +10,8 @@ use libra_front::tls::Peer;
 use libra_service::{ErrorCode, ServiceError};
 use serde_json::{Value, json};
 
-use super::protocol::text_of;
 use crate::Api;
+use crate::extract::headers::text_of;
 use crate::problem::Problem;
 
 pub(super) const MCP_PATH: &str = "/mcp";

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::answer::Answer;
+use crate::extract::headers::text_of;
 use crate::layers::problems::KeepBody;
 
 const STATELESS: &str = "2026-07-28";
@@ -291,10 +292,6 @@ pub(super) fn unreadable(error: &ServiceError) -> Response {
         &Value::Null,
         &json!({"code": code, "message": error.message}),
     )
-}
-
-pub(super) fn text_of<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    headers.get(name)?.to_str().ok()
 }
 
 fn refusal(status: StatusCode, id: &Value, error: &Value) -> Response {

@@ -30,11 +30,6 @@ const PATH_IDS: [(&str, &str, &str); 9] = [
     ("members", "The user's name", "ann"),
 ];
 
-enum Form {
-    Pattern(&'static str),
-    OneOf(Vec<&'static str>),
-}
-
 /// Adds the ids in the path, and `stale` to each GET of the API.
 pub(super) fn add_common(path: &str, method: &str, operation: &mut Operation) {
     if !path.starts_with("/api/") {
@@ -104,8 +99,10 @@ fn in_query(name: &str, description: &str, schema: Object) -> Parameter {
 /// Adds the format to each parameter of an operation.
 pub(super) fn constrain(path: &str, operation: &mut Operation) {
     for parameter in operation.parameters.iter_mut().flatten() {
-        if let RefOr::T(parameter) = parameter {
-            restrict(path, parameter);
+        if let RefOr::T(parameter) = parameter
+            && let Some(format) = format_of(path, &parameter.name)
+        {
+            parameter.schema = Some(RefOr::T(Schema::Object(format.build())));
         }
     }
     // All fields of a new session are optional, so the request may have no body.
@@ -116,24 +113,16 @@ pub(super) fn constrain(path: &str, operation: &mut Operation) {
     }
 }
 
-fn restrict(path: &str, parameter: &mut Parameter) {
+/// The pattern or the words that a parameter allows. `None` if it has no special format.
+fn format_of(path: &str, parameter: &str) -> Option<ObjectBuilder> {
     let text = ObjectBuilder::new().schema_type(Type::String);
-    let text = match form(path, &parameter.name) {
-        Some(Form::Pattern(pattern)) => text.pattern(Some(pattern)),
-        Some(Form::OneOf(words)) => text.enum_values(Some(words)),
-        None => return,
-    };
-    parameter.schema = Some(RefOr::T(Schema::Object(text.build())));
-}
-
-fn form(path: &str, parameter: &str) -> Option<Form> {
     let pattern = match parameter {
         "sessionId" | "session" => SESSION_ID,
         "after" if path.ends_with("/sessions") => SESSION_ID,
         "batchId" => BATCH_ID,
         "after" if path.ends_with("/batches") => BATCH_ID,
         "state" if path.ends_with("/batches") => {
-            return Some(Form::OneOf(BatchState::ALL.map(|it| it.label()).into()));
+            return Some(text.enum_values(Some(BatchState::ALL.map(|it| it.label()))));
         }
         "jobId" | "after" => JOB_ID,
         "pool" => POOL,
@@ -144,10 +133,10 @@ fn form(path: &str, parameter: &str) -> Option<Form> {
         "X-Libra-User" => USER,
         "user" if !path.contains("/rights") => USER,
         "Last-Event-ID" => EVENT_ID,
-        "state" => return Some(Form::OneOf(STATES.map(|(word, _)| word).into())),
-        "bigint" => return Some(Form::OneOf(vec!["number", "string"])),
-        "by" => return Some(Form::OneOf(usage::BY.map(|(word, _)| word).into())),
+        "state" => return Some(text.enum_values(Some(STATES.map(|(word, _)| word)))),
+        "bigint" => return Some(text.enum_values(Some(["number", "string"]))),
+        "by" => return Some(text.enum_values(Some(usage::BY.map(|(word, _)| word)))),
         _ => return None,
     };
-    Some(Form::Pattern(pattern))
+    Some(text.pattern(Some(pattern)))
 }

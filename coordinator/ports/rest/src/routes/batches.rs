@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::{AnyHead, Head, NoQuery, unbuffered};
 use crate::Api;
 use crate::extract::accept::{JSON_LINES, TEXT, negotiate};
+use crate::extract::headers::text_of;
 use crate::extract::{BatchPath, FilePath, JsonBody, NoBody, headers};
 use crate::problem::Problem;
 
@@ -250,8 +251,7 @@ pub(crate) async fn put_file(
     head.query(&[]).finish()?;
     let caller = head.caller_from(&api, Instant::now());
     let _open = api.open_stream(&caller)?;
-    let length = request.headers().get(header::CONTENT_LENGTH);
-    let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+    let length = text_of(request.headers(), header::CONTENT_LENGTH).and_then(|it| it.parse().ok());
     let mut file = api
         .services()
         .batches

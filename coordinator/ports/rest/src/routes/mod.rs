@@ -37,7 +37,6 @@ use super::Api;
 use super::extract::Query;
 use super::extract::accept::{JSON, negotiate};
 use super::layers::observe::Arrival;
-use super::layers::trace::RequestTrace;
 use super::problem::Problem;
 
 /// Describes the header `Idempotency-Key` in the OpenAPI document.
@@ -122,7 +121,7 @@ impl<S: Send + Sync> FromRequestParts<S> for AnyHead {
     async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
         let arrival = parts.extensions.get::<Arrival>();
         let arrival = arrival.map_or_else(Instant::now, |Arrival(at)| *at);
-        let trace = parts.extensions.get::<RequestTrace>();
+
         let caller = parts.extensions.get::<Caller>();
         let caller = caller.ok_or_else(|| {
             ServiceError::internal("a path of the API that nobody authenticates for")
@@ -132,7 +131,7 @@ impl<S: Send + Sync> FromRequestParts<S> for AnyHead {
             uri: parts.uri.clone(),
             headers: parts.headers.clone(),
             arrival,
-            trace: trace.map(|RequestTrace(context)| context.clone()),
+            trace: parts.extensions.get().cloned(),
             caller: caller.clone(),
         }))
     }

@@ -33,11 +33,7 @@ const MAX_WARNING_CHARS: usize = 1_000;
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let mut query = head.query(&["user", "object", "missing"]);
     let missing = query.flag("missing");
-    let mut text = |name| {
-        query
-            .parsed::<String>(name, "a text")
-            .filter(|it| !it.is_empty())
-    };
+    let text = |name| query.text(name).filter(|it| !it.is_empty());
     let (user, object) = (text("user"), text("object"));
     query.finish()?;
     let caller = head.caller(&api);
@@ -64,12 +60,8 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
     responses((status = 200, description = "The reasons", body = RightsOfUser)))]
 pub(crate) async fn reasons(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
     let names = ["user", "object", "right"];
-    let mut query = head.query(&names);
-    let [user, object, right] = names.map(|name| {
-        query
-            .parsed::<String>(name, "a text")
-            .filter(|it| !it.is_empty())
-    });
+    let query = head.query(&names);
+    let [user, object, right] = names.map(|name| query.text(name).filter(|it| !it.is_empty()));
     query.finish()?;
     let caller = head.caller(&api);
     let question = RightsQuestion {
@@ -133,8 +125,8 @@ pub(crate) async fn revoke(
     head: Head,
     OptionalJsonBody(body): OptionalJsonBody<RightRequest>,
 ) -> Result<Response, Problem> {
-    let mut query = head.query(&["right", "object", "to"]);
-    let mut value = |name, in_body| query.parsed(name, "a text").unwrap_or(in_body);
+    let query = head.query(&["right", "object", "to"]);
+    let value = |name, in_body| query.text(name).unwrap_or(in_body);
     let request = RightRequest {
         right: value("right", body.value.right),
         object: value("object", body.value.object),
