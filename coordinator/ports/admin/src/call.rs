@@ -14,9 +14,9 @@ use tonic::Status;
 use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue, MetadataMap, MetadataValue};
 
 /// Timeout of calls without the header `grpc-timeout`.
-pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest timeout that a call can have, and the default for calls that transfer the whole registry.
-pub(super) const MAX_TIMEOUT: Duration = Duration::from_secs(600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(600);
 /// Without a leader, a call fails after this time, so that the client can retry on another node.
 const LEADER_WAIT: Duration = Duration::from_secs(5);
 /// A call ends this much before its timeout, so that the response arrives before the client gives up.
@@ -28,6 +28,17 @@ const TIMEOUT: &str = "grpc-timeout";
 const CERTIFICATE_CLAIMS: &str = "libra-certified-bin";
 /// Header of forwarded calls: how often the call was forwarded.
 pub const HOPS: &str = "libra-hops";
+
+/// What a call does.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum CallKind {
+    Reads,
+    /// Also a node without a leader answers.
+    Diagnoses,
+    Changes,
+    BacksUp,
+    Restores,
+}
 
 /// The role that a call needs. The service also checks the caller's rights on each object.
 #[derive(Debug, Clone, Copy)]
@@ -59,6 +70,7 @@ impl RequiredRole {
 /// A call with an authenticated caller.
 #[derive(Clone)]
 pub(super) struct Call {
+    kind: CallKind,
     limits: CallLimits,
     access: Access,
     caller: Caller,
@@ -70,13 +82,25 @@ pub(super) struct Call {
 
 impl Call {
     /// Authenticates the caller, and checks its role.
-    pub(super) async fn of(
+    pub(super) async fn of<T>(
         front: &Front,
-        (operation, purpose, role): (&'static str, Purpose, RequiredRole),
-        limits: CallLimits,
-        metadata: &MetadataMap,
-        client: Peer,
+        operation: &'static str,
+        kind: CallKind,
+        role: RequiredRole,
+        request: &tonic::Request<T>,
     ) -> Result<Self, Status> {
+        let (purpose, default_timeout) = match kind {
+            CallKind::Reads | CallKind::Changes => (Purpose::Work, DEFAULT_TIMEOUT),
+            CallKind::Diagnoses => (Purpose::Diagnosis, DEFAULT_TIMEOUT),
+            CallKind::BacksUp | CallKind::Restores => (Purpose::Work, MAX_TIMEOUT),
+        };
+        let client = request
+            .extensions()
+            .get::<Peer>()
+            .cloned()
+            .unwrap_or_default();
+        let metadata = request.metadata();
+        let limits = CallLimits::of(metadata, default_timeout);
         // Only other nodes may forward the claims of a user's certificate.
         let certificate = if client.node().is_some() {
             let claims = metadata.get_bin(CERTIFICATE_CLAIMS);
@@ -117,6 +141,7 @@ impl Call {
             caller: caller
                 .with_leader_deadline(limits.leader_deadline())
                 .with_deadline(limits.deadline),
+            kind,
             limits,
             access,
             authorization,
@@ -158,13 +183,12 @@ impl Call {
         request
     }
 
-    /// Runs `work` until the call's deadline. `may_change` says whether `work` can change something. If `may_change` is
-    /// true, the error for a timeout says that the outcome is unknown.
+    /// Runs `work` until the call's deadline. If a change times out, the error says that its outcome is unknown.
     pub(super) async fn run<T>(
         &self,
-        may_change: bool,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Status> {
+        let may_change = matches!(self.kind, CallKind::Changes | CallKind::Restores);
         let result = self.limits.run(may_change, work).await;
         result.map_err(|failure| self.access.operator_status(failure))
     }
@@ -172,14 +196,14 @@ impl Call {
 
 /// The deadline of a call, and whether another node has forwarded the call.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct CallLimits {
+struct CallLimits {
     arrival: Instant,
     deadline: Instant,
     is_forwarded: bool,
 }
 
 impl CallLimits {
-    pub(super) fn of(metadata: &MetadataMap, default_timeout: Duration) -> Self {
+    fn of(metadata: &MetadataMap, default_timeout: Duration) -> Self {
         let arrival = Instant::now();
         let text = metadata.get(TIMEOUT).and_then(|value| value.to_str().ok());
         let timeout = text.and_then(parse_timeout).unwrap_or(default_timeout);

@@ -1,46 +1,20 @@
 //! The gRPC service: authenticates each call, and runs it here or on another node before its deadline.
 
 use std::pin::Pin;
-use std::time::Duration;
 
 use futures::Stream;
-use libra_front::tls::Peer;
 use libra_proto::admin::admin_server::Admin;
 use libra_proto::admin::*;
 use libra_proto::types::NodeId;
-use libra_service::Purpose;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::AdminService;
-use super::call::{Call, CallLimits, DEFAULT_TIMEOUT, MAX_TIMEOUT, RequiredRole};
+use super::call::{Call, CallKind, RequiredRole};
 use super::forward::Client;
 use super::requests::{id, node, node_opt, page_size};
 
 /// The response of a streaming call.
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
-
-/// Whether calls of this kind change something. If such a call times out, its outcome is unknown.
-macro_rules! may_change {
-    (reads) => {
-        false
-    };
-    (diagnoses) => {
-        false
-    };
-    (changes) => {
-        true
-    };
-}
-
-/// A call that diagnoses is also answered by a node without a leader.
-macro_rules! purpose {
-    (diagnoses) => {
-        Purpose::Diagnosis
-    };
-    ($other:ident) => {
-        Purpose::Work
-    };
-}
 
 /// The other node that must answer a call. `None` if this node answers the call itself.
 macro_rules! destination {
@@ -65,30 +39,6 @@ macro_rules! answer {
     };
 }
 
-impl AdminService {
-    /// Authenticates the caller of a request, and checks its role.
-    async fn call<T>(
-        &self,
-        name: &'static str,
-        purpose: Purpose,
-        role: RequiredRole,
-        default_timeout: Duration,
-        request: &Request<T>,
-    ) -> Result<Call, Status> {
-        let client = request.extensions().get::<Peer>().cloned();
-        let metadata = request.metadata();
-        let limits = CallLimits::of(metadata, default_timeout);
-        Call::of(
-            &self.front,
-            (name, purpose, role),
-            limits,
-            metadata,
-            client.unwrap_or_default(),
-        )
-        .await
-    }
-}
-
 /// Implements the gRPC service from a table. Each row is a call: the node that answers it, whether it changes
 /// something, and the role that the caller needs. A short answer follows after `=`, and can use the three variables that
 /// are named before the table. Calls that do not fit into the table follow as functions.
@@ -105,7 +55,7 @@ macro_rules! calls {
                 request: Request<$request>,
             ) -> Result<Response<$response>, Status> {
                 let name = concat!("Admin/", stringify!($name));
-                let call = self.call(name, purpose!($kind), RequiredRole::$role, DEFAULT_TIMEOUT, &request).await?;
+                let call = Call::of(&self.front, name, CallKind::$kind, RequiredRole::$role, &request).await?;
                 let ($caller, $message) = (call.caller(), request.into_inner());
                 let destination: Option<NodeId> = destination!($place, self, call, $message);
                 let work = async {
@@ -120,7 +70,7 @@ macro_rules! calls {
                     };
                     self.forward(&call, node, $message, send).await
                 };
-                Ok(Response::new(call.run(may_change!($kind), work).await?))
+                Ok(Response::new(call.run(work).await?))
             })+
             $($streaming)+
         }
@@ -129,92 +79,92 @@ macro_rules! calls {
 
 calls! {
     |services, caller, request| {
-        here changes Admin add_node(AddNodeRequest) -> ChangeMembersResponse =
+        here Changes Admin add_node(AddNodeRequest) -> ChangeMembersResponse =
             services.cluster.add_node(caller, node(request.node_id)?, request.address).await?;
-        here changes Admin promote_node(PromoteNodeRequest) -> ChangeMembersResponse =
+        here Changes Admin promote_node(PromoteNodeRequest) -> ChangeMembersResponse =
             services.cluster.promote_node(caller, node(request.node_id)?).await?;
-        here changes Admin remove_node(RemoveNodeRequest) -> ChangeMembersResponse =
+        here Changes Admin remove_node(RemoveNodeRequest) -> ChangeMembersResponse =
             services.cluster.remove_node(caller, node(request.node_id)?).await?;
-        leader changes Admin transfer_leadership(TransferLeadershipRequest) -> TransferLeadershipResponse =
+        leader Changes Admin transfer_leadership(TransferLeadershipRequest) -> TransferLeadershipResponse =
             services.cluster.transfer_leadership(caller, node_opt(request.to_node)).await?;
-        leader changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse =
+        leader Changes Admin drain_node(DrainNodeRequest) -> DrainNodeResponse =
             services.cluster.drain_node(caller, node(request.node_id)?).await?;
-        here changes Admin undrain_node(UndrainNodeRequest) -> UndrainNodeResponse =
+        here Changes Admin undrain_node(UndrainNodeRequest) -> UndrainNodeResponse =
             UndrainNodeResponse { changed: services.cluster.undrain_node(caller, node(request.node_id)?).await? };
-        node changes Admin trigger_snapshot(TriggerSnapshotRequest) -> TriggerSnapshotResponse =
+        node Changes Admin trigger_snapshot(TriggerSnapshotRequest) -> TriggerSnapshotResponse =
             services.cluster.take_snapshot(caller).await?;
-        node diagnoses Observer diagnose(DiagnoseRequest) -> DiagnoseResponse =
+        node Diagnoses Observer diagnose(DiagnoseRequest) -> DiagnoseResponse =
             services.cluster.diagnose(caller).await?;
-        here diagnoses Observer gather_facts(GatherFactsRequest) -> GatherFactsResponse;
-        here reads User list_sessions(ListSessionsRequest) -> ListSessionsResponse;
-        here reads User get_session(GetSessionRequest) -> GetSessionResponse;
-        here changes Admin move_session(MoveSessionRequest) -> MoveSessionResponse;
-        here changes Admin rebalance_sessions(RebalanceSessionsRequest) -> RebalanceSessionsResponse =
+        here Diagnoses Observer gather_facts(GatherFactsRequest) -> GatherFactsResponse;
+        here Reads User list_sessions(ListSessionsRequest) -> ListSessionsResponse;
+        here Reads User get_session(GetSessionRequest) -> GetSessionResponse;
+        here Changes Admin move_session(MoveSessionRequest) -> MoveSessionResponse;
+        here Changes Admin rebalance_sessions(RebalanceSessionsRequest) -> RebalanceSessionsResponse =
             RebalanceSessionsResponse { moves: services.sessions.rebalance_sessions(caller, page_size(request.limit)?).await? };
-        here changes User close_session(CloseSessionRequest) -> CloseSessionResponse;
-        here reads User list_statements(ListStatementsRequest) -> ListStatementsResponse;
-        here reads UserOrExpired get_statement(GetStatementRequest) -> GetStatementResponse;
-        here changes UserOrExpired cancel_statements(CancelStatementsRequest) -> CancelStatementsResponse;
-        here reads User list_pools(ListPoolsRequest) -> ListPoolsResponse;
-        here changes Admin set_pool(SetPoolRequest) -> SetPoolResponse;
-        here changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse =
+        here Changes User close_session(CloseSessionRequest) -> CloseSessionResponse;
+        here Reads User list_statements(ListStatementsRequest) -> ListStatementsResponse;
+        here Reads UserOrExpired get_statement(GetStatementRequest) -> GetStatementResponse;
+        here Changes UserOrExpired cancel_statements(CancelStatementsRequest) -> CancelStatementsResponse;
+        here Reads User list_pools(ListPoolsRequest) -> ListPoolsResponse;
+        here Changes Admin set_pool(SetPoolRequest) -> SetPoolResponse;
+        here Changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse =
             services.pools.delete_pool(caller, &id("name", &request.name)?).await.map(|()| RemovePoolResponse {})?;
-        here changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse;
-        here changes Admin resume_pool(ResumePoolRequest) -> ResumePoolResponse;
-        here reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse =
+        here Changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse;
+        here Changes Admin resume_pool(ResumePoolRequest) -> ResumePoolResponse;
+        here Reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse =
             ListServerGroupsResponse { server_groups: services.servers.server_groups(caller).await? };
-        here reads Observer get_server_group(GetServerGroupRequest) -> GetServerGroupResponse =
+        here Reads Observer get_server_group(GetServerGroupRequest) -> GetServerGroupResponse =
             GetServerGroupResponse { server_group: Some(services.servers.server_group(caller, &id("name", &request.name)?).await?) };
-        here changes Admin set_server_group(SetServerGroupRequest) -> SetServerGroupResponse;
-        here changes Admin replace_servers(ReplaceServersRequest) -> ReplaceServersResponse =
+        here Changes Admin set_server_group(SetServerGroupRequest) -> SetServerGroupResponse;
+        here Changes Admin replace_servers(ReplaceServersRequest) -> ReplaceServersResponse =
             services.servers.replace_servers(caller, &id("name", &request.name)?, request.force).await?;
-        here changes Admin remove_server_group(RemoveServerGroupRequest) -> RemoveServerGroupResponse =
+        here Changes Admin remove_server_group(RemoveServerGroupRequest) -> RemoveServerGroupResponse =
             RemoveServerGroupResponse { changed: services.servers.remove_server_group(caller, &id("name", &request.name)?).await? };
-        here reads Observer list_servers(ListServersRequest) -> ListServersResponse =
+        here Reads Observer list_servers(ListServersRequest) -> ListServersResponse =
             ListServersResponse { servers: services.servers.servers(caller).await? };
-        here changes Admin add_server(AddServerRequest) -> ChangeServerResponse =
+        here Changes Admin add_server(AddServerRequest) -> ChangeServerResponse =
             services.servers.add_server(caller, request).await?;
-        here changes Admin change_server(ChangeServerRequest) -> ChangeServerResponse =
+        here Changes Admin change_server(ChangeServerRequest) -> ChangeServerResponse =
             services.servers.change_server(caller, request).await?;
-        here changes Admin remove_server(RemoveServerRequest) -> RemoveServerResponse =
+        here Changes Admin remove_server(RemoveServerRequest) -> RemoveServerResponse =
             services.servers.remove_server(caller, request).await?;
-        here diagnoses Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
-        here reads Observer list_locks(ListLocksRequest) -> ListLocksResponse =
+        here Diagnoses Observer list_promises(ListPromisesRequest) -> ListPromisesResponse;
+        here Reads Observer list_locks(ListLocksRequest) -> ListLocksResponse =
             ListLocksResponse { locks: services.servers.locks(caller).await? };
-        here changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse =
+        here Changes Admin release_locks(ReleaseLocksRequest) -> ReleaseLocksResponse =
             ReleaseLocksResponse { changed: services.servers.release_locks(caller, &request.owner).await? };
-        here reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse =
+        here Reads Admin list_tokens(ListTokensRequest) -> ListTokensResponse =
             ListTokensResponse { tokens: services.users.tokens(caller).await? };
-        here changes Admin create_token(CreateTokenRequest) -> CreateTokenResponse;
-        here changes Admin revoke_token(RevokeTokenRequest) -> RevokeTokenResponse =
+        here Changes Admin create_token(CreateTokenRequest) -> CreateTokenResponse;
+        here Changes Admin revoke_token(RevokeTokenRequest) -> RevokeTokenResponse =
             services.users.revoke_token(caller, &request.id).await?;
-        here reads Observer list_users(ListUsersRequest) -> ListUsersResponse =
+        here Reads Observer list_users(ListUsersRequest) -> ListUsersResponse =
             ListUsersResponse { users: services.users.users(caller).await? };
-        here reads User get_user(GetUserRequest) -> GetUserResponse =
+        here Reads User get_user(GetUserRequest) -> GetUserResponse =
             services.users.user(caller, &request.name).await?;
-        here changes Admin disable_user(DisableUserRequest) -> ChangeUserResponse =
+        here Changes Admin disable_user(DisableUserRequest) -> ChangeUserResponse =
             services.users.disable_user(caller, &request.name, request.force).await?;
-        here changes Admin enable_user(EnableUserRequest) -> ChangeUserResponse =
+        here Changes Admin enable_user(EnableUserRequest) -> ChangeUserResponse =
             services.users.enable_user(caller, &request.name).await?;
-        here changes Admin hand_over(HandOverRequest) -> HandOverResponse =
+        here Changes Admin hand_over(HandOverRequest) -> HandOverResponse =
             services.rights.hand_over(caller, &request.from, &request.to).await?;
-        here reads Observer list_groups(ListGroupsRequest) -> ListGroupsResponse =
+        here Reads Observer list_groups(ListGroupsRequest) -> ListGroupsResponse =
             ListGroupsResponse { groups: services.users.groups(caller).await? };
-        here changes Admin change_group(ChangeGroupRequest) -> ChangeGroupResponse;
-        here reads Observer list_grants(ListGrantsRequest) -> ListGrantsResponse;
-        here changes Admin change_grants(ChangeGrantsRequest) -> ChangeGrantsResponse;
-        here reads Observer list_settings(ListSettingsRequest) -> ListSettingsResponse =
+        here Changes Admin change_group(ChangeGroupRequest) -> ChangeGroupResponse;
+        here Reads Observer list_grants(ListGrantsRequest) -> ListGrantsResponse;
+        here Changes Admin change_grants(ChangeGrantsRequest) -> ChangeGrantsResponse;
+        here Reads Observer list_settings(ListSettingsRequest) -> ListSettingsResponse =
             ListSettingsResponse { settings: services.cluster.settings(caller).await? };
-        here changes Admin change_settings(ChangeSettingsRequest) -> ChangeSettingsResponse;
+        here Changes Admin change_settings(ChangeSettingsRequest) -> ChangeSettingsResponse;
     }
 
     async fn cluster_status(
         &self,
         request: Request<ClusterStatusRequest>,
     ) -> Result<Response<ClusterStatusResponse>, Status> {
-        let call = self.call("Admin/cluster_status", Purpose::Diagnosis, RequiredRole::User, DEFAULT_TIMEOUT, &request).await?;
+        let call = Call::of(&self.front, "Admin/cluster_status", CallKind::Diagnoses, RequiredRole::User, &request).await?;
         let work = self.cluster_status(&call, request.into_inner());
-        Ok(Response::new(call.run(false, work).await?))
+        Ok(Response::new(call.run(work).await?))
     }
 
     type WatchEventsStream = ResponseStream<WatchEventsResponse>;
@@ -224,9 +174,9 @@ calls! {
         &self,
         request: Request<WatchEventsRequest>,
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
-        let call = self.call("Admin/watch_events", Purpose::Work, RequiredRole::Observer, DEFAULT_TIMEOUT, &request).await?;
+        let call = Call::of(&self.front, "Admin/watch_events", CallKind::Reads, RequiredRole::Observer, &request).await?;
         let work = self.watch_events(call.caller(), request.into_inner());
-        let events = call.run(false, work).await?;
+        let events = call.run(work).await?;
         Ok(Response::new(call.stream(events)))
     }
 
@@ -234,8 +184,8 @@ calls! {
         &self,
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        let call = self.call("Admin/backup", Purpose::Work, RequiredRole::Admin, MAX_TIMEOUT, &request).await?;
-        let parts = call.run(false, self.backup(call.caller(), request.into_inner())).await?;
+        let call = Call::of(&self.front, "Admin/backup", CallKind::BacksUp, RequiredRole::Admin, &request).await?;
+        let parts = call.run(self.backup(call.caller(), request.into_inner())).await?;
         Ok(Response::new(call.stream(parts)))
     }
 
@@ -243,8 +193,8 @@ calls! {
         &self,
         request: Request<Streaming<RestoreRequest>>,
     ) -> Result<Response<RestoreResponse>, Status> {
-        let call = self.call("Admin/restore", Purpose::Work, RequiredRole::Admin, MAX_TIMEOUT, &request).await?;
+        let call = Call::of(&self.front, "Admin/restore", CallKind::Restores, RequiredRole::Admin, &request).await?;
         let work = Box::pin(self.restore(call.caller(), request.into_inner()));
-        Ok(Response::new(call.run(true, work).await?))
+        Ok(Response::new(call.run(work).await?))
     }
 }
