@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::AdminService;
 use super::call::{Call, CallKind, RequiredRole};
 use super::forward::Client;
-use super::requests::{id, node, node_opt, page_size};
+use super::requests::{id, node, node_opt, page_size, set_paused};
 
 /// The response of a streaming call.
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -109,8 +109,10 @@ calls! {
         here Changes Admin set_pool(SetPoolRequest) -> SetPoolResponse;
         here Changes Admin remove_pool(RemovePoolRequest) -> RemovePoolResponse =
             services.pools.delete_pool(caller, &id("name", &request.name)?).await.map(|()| RemovePoolResponse {})?;
-        here Changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse;
-        here Changes Admin resume_pool(ResumePoolRequest) -> ResumePoolResponse;
+        here Changes Admin pause_pool(PausePoolRequest) -> PausePoolResponse =
+            set_paused(services, caller, &request.name, true).await?;
+        here Changes Admin resume_pool(ResumePoolRequest) -> PausePoolResponse =
+            set_paused(services, caller, &request.name, false).await?;
         here Reads Observer list_server_groups(ListServerGroupsRequest) -> ListServerGroupsResponse =
             ListServerGroupsResponse { server_groups: services.servers.server_groups(caller).await? };
         here Reads Observer get_server_group(GetServerGroupRequest) -> GetServerGroupResponse =

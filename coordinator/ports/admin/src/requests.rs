@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::call::Call;
 use super::forward::Client;
-use super::{AdminService, responses};
+use super::{AdminService, Services, responses};
 
 const DEFAULT_PAGE_SIZE: usize = 100;
 const MAX_PAGE_SIZE: usize = 1_000;
@@ -81,6 +81,20 @@ where
 fn filter_of(message: FilterMessage) -> Result<StatementFilter, Failure> {
     let filter = StatementFilter::try_from(message);
     filter.map_err(|error| ServiceError::invalid_fields(vec![error]).into())
+}
+
+pub(super) async fn set_paused(
+    services: &Services,
+    caller: &Caller,
+    name: &str,
+    paused: bool,
+) -> Result<PausePoolResponse, Failure> {
+    let (pool, changed) = services
+        .pools
+        .pause_pool(caller, &id("name", name)?, paused)
+        .await?;
+    let pool = Some(responses::pool(pool));
+    Ok(PausePoolResponse { pool, changed })
 }
 
 impl AdminService {
@@ -285,28 +299,6 @@ impl AdminService {
         let (pool, made) = self.services.pools.put_pool(caller, &name, &change).await?;
         let pool = Some(responses::pool(pool));
         Ok(SetPoolResponse { pool, made })
-    }
-
-    pub(super) async fn pause_pool(
-        &self,
-        caller: &Caller,
-        request: PausePoolRequest,
-    ) -> Result<PausePoolResponse, Failure> {
-        let name = id("name", &request.name)?;
-        let (pool, changed) = self.services.pools.pause_pool(caller, &name, true).await?;
-        let pool = Some(responses::pool(pool));
-        Ok(PausePoolResponse { pool, changed })
-    }
-
-    pub(super) async fn resume_pool(
-        &self,
-        caller: &Caller,
-        request: ResumePoolRequest,
-    ) -> Result<ResumePoolResponse, Failure> {
-        let name = id("name", &request.name)?;
-        let (pool, changed) = self.services.pools.pause_pool(caller, &name, false).await?;
-        let pool = Some(responses::pool(pool));
-        Ok(ResumePoolResponse { pool, changed })
     }
 
     pub(super) async fn set_server_group(
