@@ -4,19 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Usage;
-
-/// State of a driver, as the driver reports it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum BatchPhase {
-    /// First report: the driver asks whether it may run the program.
-    Starting,
-    /// Heartbeat while the program runs, and while its log is being copied.
-    Running,
-    /// Last report: the program has ended.
-    Ended,
-}
+use crate::{DriverPhase, Usage};
 
 /// Request body of `POST /spark/batches/{id}`. The header `Libra-Secret` has the driver's secret.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -24,26 +12,20 @@ pub enum BatchPhase {
 pub struct BatchDriverReport {
     /// Random id of the driver process, which the process generates at its start.
     pub driver: String,
-    pub phase: BatchPhase,
+    pub phase: DriverPhase,
     /// Id of the program's Spark application, as soon as it has one.
-    #[serde(default)]
     pub application_id: Option<String>,
-    #[serde(default)]
     pub ui_url: Option<String>,
-    /// Only with [`BatchPhase::Ended`]. Missing if nobody has seen the end of the program.
-    #[serde(default)]
+    /// Only with [`DriverPhase::Ended`]. Missing if nobody has seen the end of the program.
     pub exit_code: Option<i32>,
-    /// The last lines of the program's exception. Only with [`BatchPhase::Ended`].
-    #[serde(default)]
+    /// The last lines of the program's exception. Only with [`DriverPhase::Ended`].
     pub error: Option<Vec<String>>,
     /// Number of bytes that the program has written so far.
-    #[serde(default)]
     pub log_length: Option<u64>,
     /// Ids of the nodes that have the whole log, up to the limit.
     #[serde(default)]
     pub log_copies: Vec<u64>,
-    /// What the program has consumed in Spark. Only with [`BatchPhase::Ended`].
-    #[serde(default)]
+    /// What the program has consumed in Spark. Only with [`DriverPhase::Ended`].
     pub usage: Option<Usage>,
     /// The tables and views that the program has read so far.
     #[serde(default)]
@@ -51,7 +33,7 @@ pub struct BatchDriverReport {
     /// The tables and views that the program has changed so far.
     #[serde(default)]
     pub writes: Vec<String>,
-    /// The protocol version of the driver's plug-in. Only [`BatchPhase::Starting`] needs it.
+    /// The protocol version of the driver's plug-in. Only [`DriverPhase::Starting`] needs it.
     #[serde(default)]
     pub protocol: u32,
 }
@@ -60,7 +42,7 @@ pub struct BatchDriverReport {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchDriverResponse {
-    /// False = the driver must end at once, without running anything. After [`BatchPhase::Ended`]: false = the end is
+    /// False = the driver must end at once, without running anything. After [`DriverPhase::Ended`]: false = the end is
     /// recorded. True = none of `log_nodes` has the whole log yet; then the driver reports again.
     pub wanted: bool,
     /// The batch was cancelled or has timed out: the driver stops the program, and then reports its end.

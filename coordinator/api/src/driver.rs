@@ -7,28 +7,25 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum DriverPhase {
-    /// First report: the process runs, but Spark has not started yet.
+    /// First report: the driver asks whether it may start Spark.
     Starting,
-    /// The driver's Spark Connect server accepts connections.
+    /// Only for a server: it accepts connections.
     Ready,
     /// Heartbeat, repeated while the process runs.
     Running,
-    /// Spark did not start.
+    /// Only for a server: Spark did not start.
     Failed,
     /// Last report: the process exits.
     Ended,
 }
 
-/// A driver's report to a coordinator.
+/// Request body of `POST /spark/servers/{id}`. The header `Libra-Secret` has the driver's secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServerDriverReport {
     /// Random id of the driver process, which the process generates at its start.
     pub driver: String,
     pub phase: DriverPhase,
-    /// Secret that the driver got when it was launched. Proves that Libra has launched this process.
-    #[serde(default)]
-    pub secret: Option<String>,
     #[serde(default)]
     pub host: String,
     #[serde(default)]

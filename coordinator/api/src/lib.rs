@@ -30,7 +30,7 @@ mod whole;
 
 pub use batch::{Batch, BatchList, BatchLog, BatchState, StoredFile, SubmitBatchRequest};
 pub use batch_driver::{
-    BatchCommand, BatchDriverReport, BatchDriverResponse, BatchFile, BatchPhase, LogLength, LogNode,
+    BatchCommand, BatchDriverReport, BatchDriverResponse, BatchFile, LogLength, LogNode,
 };
 pub use change::{ChangePoolRequest, FieldChanges, PutPoolRequest, PutServerGroupRequest};
 pub use cluster::{Cluster, Node};

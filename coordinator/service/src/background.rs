@@ -27,7 +27,7 @@ impl BackgroundService {
 
     /// The REST URLs of all nodes, beginning with that of the node `first`.
     pub fn rest_urls(&self, first: u64) -> Vec<String> {
-        self.servers.rest_urls(first)
+        self.servers.rest_urls(Some(first))
     }
 
     /// Chooses the endpoint for a new session of the group `default`. Fails if no endpoint can take one.

@@ -37,7 +37,6 @@ mod spark;
 mod statements;
 mod users;
 
-use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -45,7 +44,6 @@ use std::sync::atomic::AtomicBool;
 use libra_actors::panic_exit::spawn_task;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -117,11 +115,11 @@ use clock::now_ms;
 use libra_config::Config;
 use libra_config::cluster_settings::EffectiveConfig;
 use libra_identity::jwt::Provider;
-use libra_proto::types::BatchId;
 use libra_storage::ResultStore;
 use libra_storage::live::LiveStatuses;
 use registry::StoredSettings;
 use registry::waits::Waiters;
+use spark::drivers::ReportTimes;
 use spark::operations::SparkOperations;
 
 /// What all services of a node share: the registry, stored results, the configuration, limits and the audit log.
@@ -155,8 +153,7 @@ pub struct AuthService {
 /// Spark servers and their groups, and what their plug-ins report: operations, locks and promises.
 pub struct ServerService {
     core: Arc<Core>,
-    /// When the driver of each application last sent a report to this node.
-    driver_reports: Mutex<BTreeMap<String, Instant>>,
+    report_times: ReportTimes,
     spark_operations: SparkOperations,
 }
 
@@ -219,8 +216,7 @@ pub struct BatchService {
     servers: Arc<ServerService>,
     rights: Arc<RightsService>,
     pools: Arc<PoolService>,
-    /// When the driver of each batch last sent a report to this node.
-    batch_reports: Mutex<BTreeMap<BatchId, Instant>>,
+    report_times: ReportTimes,
 }
 
 /// The cluster as a whole: members, health, settings, events and backups.
@@ -343,7 +339,7 @@ impl BackgroundService {
         });
         let servers = Arc::new(ServerService {
             core: core.clone(),
-            driver_reports: Mutex::default(),
+            report_times: ReportTimes::default(),
             spark_operations: SparkOperations::default(),
         });
         let rights = Arc::new(RightsService {
@@ -390,7 +386,7 @@ impl BackgroundService {
             servers: servers.clone(),
             rights: rights.clone(),
             pools: pools.clone(),
-            batch_reports: Mutex::default(),
+            report_times: ReportTimes::default(),
         });
         let cluster = Arc::new(ClusterService {
             core: core.clone(),

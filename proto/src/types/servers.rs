@@ -63,6 +63,11 @@ impl ServerRecord {
 }
 
 impl BatchRecord {
+    /// Whether the batch was cancelled or has timed out. Such a batch may still run.
+    pub fn must_stop(&self) -> bool {
+        self.cancel_requested_at_ms != 0 || self.timed_out_at_ms != 0
+    }
+
     /// Returns the location of the batch's driver, for operators. It is empty before the launch.
     pub fn location(&self) -> String {
         describe_location(

@@ -42,11 +42,6 @@ pub(super) fn deadline_ms(batch: &BatchRecord) -> Option<u64> {
     (timeout_ms != 0).then(|| batch.submitted_at_ms.saturating_add(timeout_ms))
 }
 
-/// Whether the batch was cancelled or has timed out. Such a batch may still run.
-pub(super) fn must_stop(batch: &BatchRecord) -> bool {
-    batch.cancel_requested_at_ms != 0 || batch.timed_out_at_ms != 0
-}
-
 impl BatchIndex {
     /// If `present` is true, adds a batch to the index, else removes it.
     pub(super) fn mark(&mut self, batch: &BatchRecord, present: bool) {
@@ -70,7 +65,7 @@ impl BatchIndex {
                 count(n, 1, present);
             });
         }
-        if let Some(deadline) = deadline_ms(batch).filter(|_| !must_stop(batch)) {
+        if let Some(deadline) = deadline_ms(batch).filter(|_| !batch.must_stop()) {
             put(&mut self.deadlines, (deadline, id), present);
         }
         for upload in &batch.uploads {

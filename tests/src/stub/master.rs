@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use libra_api::{BatchDriverReport, BatchDriverResponse, BatchPhase, LogLength};
+use libra_api::{BatchDriverReport, BatchDriverResponse, DriverPhase, LogLength};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -104,7 +104,7 @@ async fn drive(order: &Value) -> Result<()> {
         id: Uuid::new_v4().to_string(),
         log: Vec::new(),
     };
-    let admitted = driver.report(BatchPhase::Starting, None).await?;
+    let admitted = driver.report(DriverPhase::Starting, None).await?;
     let Some(submit) = admitted.submit else {
         return Ok(());
     };
@@ -122,7 +122,7 @@ async fn drive(order: &Value) -> Result<()> {
             Some(("sleep", seconds)) => {
                 let until = Instant::now() + Duration::from_secs_f64(seconds.parse()?);
                 while Instant::now() < until && exit_code == 0 {
-                    if driver.report(BatchPhase::Running, None).await?.stop {
+                    if driver.report(DriverPhase::Running, None).await?.stop {
                         exit_code = TERMINATED;
                     }
                     sleep(Duration::from_millis(20)).await;
@@ -135,7 +135,7 @@ async fn drive(order: &Value) -> Result<()> {
         }
     }
     while driver
-        .report(BatchPhase::Ended, Some(exit_code))
+        .report(DriverPhase::Ended, Some(exit_code))
         .await?
         .wanted
     {}
@@ -145,7 +145,7 @@ async fn drive(order: &Value) -> Result<()> {
 impl Driver {
     async fn report(
         &self,
-        phase: BatchPhase,
+        phase: DriverPhase,
         exit_code: Option<i32>,
     ) -> Result<BatchDriverResponse> {
         let last = String::from_utf8_lossy(&self.log);

@@ -138,8 +138,7 @@ fn running(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
         return None;
     }
     let silence = observed.silence;
-    let must_stop = batch.cancel_requested_at_ms != 0 || batch.timed_out_at_ms != 0;
-    let is_stop_overdue = must_stop && silence > STOP_TIMEOUT;
+    let is_stop_overdue = batch.must_stop() && silence > STOP_TIMEOUT;
     match &observed.driver {
         Some(DriverState::Gone(reason)) => {
             (silence > LAST_REPORT_TIMEOUT).then(|| Act::Lose(reason.clone()))

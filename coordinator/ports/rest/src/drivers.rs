@@ -22,7 +22,7 @@ use super::extract::BatchPath;
 use super::layers::problems::KeepBody;
 use super::problem::Problem;
 
-/// The header with the secret of a batch's driver.
+/// The header with the secret of a driver.
 const SECRET: &str = "libra-secret";
 /// A long piece of log output is written in chunks of at least this size, because each write is synced to disk.
 const MIN_STORED_BYTES: usize = 1 << 20;
@@ -33,20 +33,21 @@ pub(super) fn routes() -> Router<Api> {
         .route("/spark/batches/{id}/locks", post(locks_of_batch))
         .route("/spark/batches/{id}/log", put(log_of_batch))
         .route("/spark/batches/{id}/files/{name}", get(file_of_batch))
-        .route("/spark/servers/{id}", post(report))
+        .route("/spark/servers/{id}", post(report_of_server))
         .route(JAR_PATH, get(plugin))
 }
 
-async fn report(
+async fn report_of_server(
     State(api): State<Api>,
     Path(id): Path<String>,
+    headers: HeaderMap,
     Json(report): Json<ServerDriverReport>,
 ) -> Result<Json<ServerDriverResponse>, Problem> {
     let caller = api.services().core.caller(Instant::now());
     let response = api
         .services()
         .servers
-        .on_server_report(&caller, &id, report)
+        .on_server_report(&caller, &id, secret(&headers), report)
         .await?;
     Ok(Json(response))
 }

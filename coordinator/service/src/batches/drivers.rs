@@ -5,10 +5,9 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::time::Duration;
 
 use libra_api::{
-    BatchCommand, BatchDriverReport, BatchDriverResponse, BatchFile, BatchPhase, LogNode,
+    BatchCommand, BatchDriverReport, BatchDriverResponse, BatchFile, DriverPhase, LogNode,
     StoredFile,
 };
 use libra_proto::registry::{
@@ -19,13 +18,12 @@ use libra_proto::secrets;
 use libra_proto::text::hex;
 use libra_proto::types::{BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL};
 use sha2::{Digest as _, Sha256};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::error::rejection::refused;
+use crate::spark::drivers::{MAX_RESPONSE_DELAY, is_secret_of};
 use crate::{BackgroundService, BatchService, Caller, ServiceError, batch_submit};
 
-/// Long polling: a running driver gets the response to its report after this time, or as soon as the program must stop.
-const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 /// Maximum size of the exception that a batch's record contains, in bytes. The log has the rest.
 const MAX_ERROR_BYTES: usize = 8 << 10;
 /// Maximum size of the names of the tables that a batch has read, in bytes. The same holds for those that it has changed.
@@ -70,7 +68,7 @@ impl BatchService {
             ..LockOwner::default()
         };
         let mut answer = self.servers.sync_locks(caller, owner, report).await?;
-        answer.coordinators = self.servers.rest_urls(self.leader_id());
+        answer.coordinators = self.servers.rest_urls(None);
         Ok(answer)
     }
 
@@ -87,23 +85,26 @@ impl BatchService {
         report: BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
         self.core.read_index(caller).await?;
-        let secret_hash = Sha256::digest(secret).to_vec();
-        let Some(batch) = self.core.view(|registry| registry.batch(id).cloned()) else {
+        let Some(batch) = self.batch_in_registry(id) else {
             return Ok(self.unwanted());
         };
-        let is_admitted = has_driver(&batch, &report.driver, &secret_hash);
+        let is_admitted = has_driver(&batch, &report.driver, secret);
         let has_ended = batch.state().has_ended();
         if is_admitted && !has_ended {
             self.note_time_of_report(id);
         }
         match report.phase {
-            BatchPhase::Starting => self.admit(caller, id, secret_hash, &report).await,
+            DriverPhase::Starting => self.admit(caller, id, secret, &report).await,
+            DriverPhase::Ready | DriverPhase::Failed => Ok(self.unwanted()),
             _ if !is_admitted || has_ended => Ok(self.unwanted()),
-            BatchPhase::Running => {
+            DriverPhase::Running => {
                 let until = Instant::now() + MAX_RESPONSE_DELAY;
                 let batch = self.note_report(caller, &batch, &report).await?;
-                self.until_stopped(id, until).await;
-                let latest = self.core.view(|registry| registry.batch(id).cloned());
+                self.wait_while(id, until, |it| {
+                    it.state() == BatchState::Running && !it.must_stop()
+                })
+                .await?;
+                let latest = self.batch_in_registry(id);
                 let latest = latest.unwrap_or(batch);
                 if latest.state() == BatchState::Running {
                     Ok(self.response_to(&latest))
@@ -111,26 +112,17 @@ impl BatchService {
                     Ok(self.unwanted())
                 }
             }
-            BatchPhase::Ended => {
+            DriverPhase::Ended => {
                 let batch = self.note_report(caller, &batch, &report).await?;
                 self.end_reported(caller, &batch, &report).await
             }
         }
     }
 
-    /// Notes that the admitted driver of a running batch has sent a report now. Do not call this function for anyone
-    /// else's report: a batch must end if its own driver is silent.
     fn note_time_of_report(&self, id: BatchId) {
-        let mut reports = self.batch_reports.lock();
-        if reports.insert(id, Instant::now()).is_some() {
-            return;
-        }
-        // Batches also end on other nodes, so this node removes the times of ended batches here.
-        self.core.view(|registry| {
-            reports.retain(|id, _| {
-                let batch = registry.batch(*id);
-                batch.is_some_and(|batch| !batch.state().has_ended())
-            });
+        self.report_times.note(id.to_string(), |id| {
+            let batch = id.parse().ok().and_then(|id| self.batch_in_registry(id));
+            batch.is_some_and(|it| !it.state().has_ended())
         });
     }
 
@@ -139,13 +131,13 @@ impl BatchService {
         &self,
         caller: &Caller,
         id: BatchId,
-        secret_hash: Vec<u8>,
+        secret: &str,
         report: &BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
         let admit = command::Kind::AdmitDriver(AdmitDriver {
             batch: id.0,
             process_id: report.driver.clone(),
-            secret_hash: secret_hash.clone(),
+            secret_hash: Sha256::digest(secret).to_vec(),
         });
         let batch = match self.core.try_propose(caller, admit).await? {
             Ok(applied::Result::Batch(batch)) => batch,
@@ -153,7 +145,7 @@ impl BatchService {
             Err(_) => return Ok(self.unwanted()),
         };
         // If the driver was admitted before, the registry has compared only the driver's name, not its secret.
-        let is_admitted = has_driver(&batch, &report.driver, &secret_hash);
+        let is_admitted = has_driver(&batch, &report.driver, secret);
         if !is_admitted || batch.state() != BatchState::Running {
             return Ok(self.unwanted());
         }
@@ -167,7 +159,7 @@ impl BatchService {
         if let Some(registry_id) = self.core.view(|it| it.registry_id().map(str::to_owned)) {
             let (secret, urls) = (
                 program_secret(&batch),
-                self.servers.rest_urls(self.leader_id()).join(","),
+                self.servers.rest_urls(None).join(","),
             );
             let value = format!("{registry_id} /spark/batches/{id}/locks {secret} {urls}");
             submit.environment.insert(LOCKS_VARIABLE.to_owned(), value);
@@ -243,11 +235,9 @@ impl BatchService {
             reads: if has_new_tables { reads } else { Vec::new() },
             writes: if has_new_tables { writes } else { Vec::new() },
         });
-        match self.core.try_propose(caller, update).await? {
-            // The registry refuses the change if the batch has ended in the meantime.
-            Ok(_) | Err(_) => {}
-        }
-        let latest = self.core.view(|registry| registry.batch(id).cloned());
+        // The registry refuses the change if the batch has ended in the meantime.
+        let _ = self.core.try_propose(caller, update).await?;
+        let latest = self.batch_in_registry(id);
         Ok(latest.unwrap_or_else(|| Arc::clone(batch)))
     }
 
@@ -271,7 +261,7 @@ impl BatchService {
                 length.min(response.max_log_bytes),
                 report.log_copies.clone(),
             )
-        } else if stops(batch) {
+        } else if batch.must_stop() {
             self.stored_log(batch).await
         } else {
             return Ok(response);
@@ -288,10 +278,7 @@ impl BatchService {
             usage: report.usage.map(Into::into),
         });
         match self.core.try_propose(caller, end).await? {
-            Ok(_) => {
-                self.batch_reports.lock().remove(&id);
-                Ok(self.unwanted())
-            }
+            Ok(_) => Ok(self.unwanted()),
             Err(rejection) => match rejection.code() {
                 RejectionCode::UnknownBatch | RejectionCode::DriverRefused => Ok(self.unwanted()),
                 _ => Err(refused(&rejection)),
@@ -299,57 +286,31 @@ impl BatchService {
         }
     }
 
-    /// Waits until the program must stop, or until `until`.
-    async fn until_stopped(&self, id: BatchId, until: Instant) {
-        let mut waiter = self.core.waiters.batch_waiter(id);
-        let goes_on = |batch: &BatchRecord| batch.state() == BatchState::Running && !stops(batch);
-        while self
-            .core
-            .view(|it| it.batch(id).is_some_and(|it| goes_on(it)))
-        {
-            let changed = tokio::select! {
-                changed = timeout_at(until, waiter.changed()) => changed,
-                () = self.core.drained() => return,
-            };
-            if !matches!(changed, Ok(Ok(()))) {
-                return;
-            }
-        }
-    }
-
     /// The response to a driver that must end, or has ended.
     fn unwanted(&self) -> BatchDriverResponse {
         BatchDriverResponse {
-            coordinators: self.servers.rest_urls(self.leader_id()),
+            coordinators: self.servers.rest_urls(None),
             ..BatchDriverResponse::default()
         }
     }
 
     /// The response to the admitted driver of a running batch.
     fn response_to(&self, batch: &BatchRecord) -> BatchDriverResponse {
-        let holders = batch.log.as_ref().map(|log| log.holders.as_slice());
-        let log_nodes = self.core.view(|registry| {
-            let reachable = holders.unwrap_or_default().iter();
-            let reachable = reachable.filter(|holder| registry.is_reachable(holder));
-            reachable.map(|holder| holder.node_id).collect::<Vec<_>>()
-        });
-        let log_nodes = log_nodes.into_iter().filter_map(|id| {
+        let mut holders = batch.log.clone().unwrap_or_default().holders;
+        self.core
+            .view(|registry| holders.retain(|it| registry.is_reachable(it)));
+        let log_nodes = holders.iter().map(|it| it.node_id).filter_map(|id| {
             let url = self.servers.rest_url(NodeId(id))?;
             Some(LogNode { id, url })
         });
         BatchDriverResponse {
             wanted: true,
-            stop: stops(batch),
-            coordinators: self.servers.rest_urls(self.leader_id()),
+            stop: batch.must_stop(),
+            coordinators: self.servers.rest_urls(None),
             log_nodes: log_nodes.collect(),
             max_log_bytes: self.core.config().batches.log_bytes,
             submit: None,
         }
-    }
-
-    fn leader_id(&self) -> u64 {
-        let leader = self.core.registry.handle.leader();
-        leader.map_or(0, |leader| leader.0)
     }
 
     /// Returns the batch if the secret is that of its driver.
@@ -362,10 +323,9 @@ impl BatchService {
         id: BatchId,
         secret: &str,
     ) -> Result<Arc<BatchRecord>, ServiceError> {
-        let secret_hash = Sha256::digest(secret).to_vec();
         let known = || {
-            let known = self.core.view(|registry| registry.batch(id).cloned());
-            known.filter(|it| it.driver.is_some() && secret_of(it) == secret_hash)
+            let known = self.batch_in_registry(id);
+            known.filter(|it| it.driver.is_some() && is_secret_of(it.launch.as_ref(), secret))
         };
         if let Some(batch) = known() {
             return Ok(batch);
@@ -379,7 +339,7 @@ impl BatchService {
 impl BackgroundService {
     /// Returns when the batch's driver last sent a report to this node; `None` if it has sent none.
     pub fn last_batch_report(&self, id: BatchId) -> Option<Instant> {
-        self.batches.batch_reports.lock().get(&id).copied()
+        self.batches.report_times.last(&id.to_string())
     }
 }
 
@@ -406,25 +366,17 @@ fn url_segment(name: &str) -> String {
     segment
 }
 
-fn secret_of(batch: &BatchRecord) -> &[u8] {
-    let launch = batch.launch.as_ref();
-    launch.map_or(&[], |launch| launch.secret_hash.as_slice())
-}
-
 /// The secret with which a program takes locks. It must not get its driver's secret, which can end the batch.
 fn program_secret(batch: &BatchRecord) -> String {
-    let hash = Sha256::digest([b"locks", secret_of(batch)].concat());
-    hex(&hash)
+    let launch = batch.launch.clone().unwrap_or_default();
+    let hash = Sha256::new_with_prefix("locks").chain_update(launch.secret_hash);
+    hex(&hash.finalize())
 }
 
-fn has_driver(batch: &BatchRecord, process_id: &str, secret_hash: &[u8]) -> bool {
+fn has_driver(batch: &BatchRecord, process_id: &str, secret: &str) -> bool {
     let admitted = batch.driver.as_ref();
-    admitted.is_some_and(|it| it.process_id == process_id) && secret_of(batch) == secret_hash
-}
-
-/// Whether the program of the batch must stop.
-fn stops(batch: &BatchRecord) -> bool {
-    batch.cancel_requested_at_ms != 0 || batch.timed_out_at_ms != 0
+    admitted.is_some_and(|it| it.process_id == process_id)
+        && is_secret_of(batch.launch.as_ref(), secret)
 }
 
 /// Why the program has failed; `None` if it has succeeded.
@@ -494,7 +446,7 @@ mod tests {
     fn ended(exit_code: Option<i32>, error: &str) -> BatchDriverReport {
         BatchDriverReport {
             driver: "d".to_owned(),
-            phase: BatchPhase::Ended,
+            phase: DriverPhase::Ended,
             application_id: None,
             ui_url: None,
             exit_code,

@@ -131,8 +131,11 @@ impl BatchService {
         Ok(batches)
     }
 
-    /// Reads a batch from the history, because the registry no longer has it.
-    pub(super) async fn past_batch(&self, id: BatchId) -> Result<Arc<BatchRecord>, ServiceError> {
+    /// Reads a batch from the registry, or else from the history.
+    pub(super) async fn find_batch(&self, id: BatchId) -> Result<Arc<BatchRecord>, ServiceError> {
+        if let Some(batch) = self.batch_in_registry(id) {
+            return Ok(batch);
+        }
         let found = self.core.registry.history.find_batch(id).await;
         let found = found.map_err(ServiceError::internal)?;
         found

@@ -215,15 +215,7 @@ impl Reader {
 
     /// The batch's log, and whether the batch has ended.
     async fn log(&self) -> Result<(BatchLog, bool), ServiceError> {
-        let id = self.batch;
-        let kept = self
-            .service
-            .core
-            .view(|registry| registry.batch(id).cloned());
-        let batch = match kept {
-            Some(kept) => kept,
-            None => self.service.past_batch(id).await?,
-        };
+        let batch = self.service.find_batch(self.batch).await?;
         let log = batch.log.clone().unwrap_or_default();
         Ok((log, batch.state().has_ended()))
     }

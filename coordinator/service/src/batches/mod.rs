@@ -44,24 +44,37 @@ impl BatchService {
         if found.state().has_ended() || until <= Instant::now() {
             return Ok(Batch::of(&found));
         }
+        self.wait_while(id, until, |it| !it.state().has_ended())
+            .await?;
+        let found = self
+            .batch_record(&self.core.with_new_deadline(caller), id)
+            .await?;
+        Ok(Batch::of(&found))
+    }
+
+    /// Waits while the batch fulfils the condition, but not past `until`.
+    async fn wait_while(
+        &self,
+        id: BatchId,
+        until: Instant,
+        condition: fn(&BatchRecord) -> bool,
+    ) -> Result<(), ServiceError> {
         let mut waiter = self.core.waiters.batch_waiter(id);
-        while self
-            .core
-            .view(|it| it.batch(id).is_some_and(|it| !it.state().has_ended()))
-        {
+        while self.batch_in_registry(id).is_some_and(|it| condition(&it)) {
             tokio::select! {
                 changed = timeout_at(until, waiter.changed()) => match changed {
                     Err(_) => break,
-                    Ok(changed) => changed?,
+                    Ok(changed) => changed.map_err(|_| ServiceError::no_leader(false))?,
                 },
                 // This node is shutting down. The client repeats the request on another node.
                 () = self.core.drained() => break,
             }
         }
-        let found = self
-            .batch_record(&self.core.with_new_deadline(caller), id)
-            .await?;
-        Ok(Batch::of(&found))
+        Ok(())
+    }
+
+    fn batch_in_registry(&self, id: BatchId) -> Option<Arc<BatchRecord>> {
+        self.core.view(|registry| registry.batch(id).cloned())
     }
 
     /// Cancels a batch, and returns it. A running batch ends when its driver has stopped the program. Does nothing if
@@ -88,11 +101,7 @@ impl BatchService {
         id: BatchId,
     ) -> Result<Arc<BatchRecord>, ServiceError> {
         self.core.catch_up(caller).await?;
-        let kept = self.core.view(|registry| registry.batch(id).cloned());
-        let found = match kept {
-            Some(kept) => kept,
-            None => self.past_batch(id).await?,
-        };
+        let found = self.find_batch(id).await?;
         if caller.sees(&found.user) && caller.may_continue_batch(&found) {
             Ok(found)
         } else {

@@ -82,7 +82,7 @@ impl BatchService {
         };
         let record = submitted.batch.ok_or_else(no_batch)?;
         let id = BatchId(record.batch);
-        let batch = match self.core.view(|registry| registry.batch(id).cloned()) {
+        let batch = match self.batch_in_registry(id) {
             Some(kept) => Batch::of(&kept),
             None if submitted.replayed => Batch::of(&*self.batch_of_key(id).await?),
             None => Batch::of(&record),
@@ -95,7 +95,7 @@ impl BatchService {
 
     /// Returns the batch that was accepted earlier with the same Idempotency-Key. Only the history still has it.
     async fn batch_of_key(&self, id: BatchId) -> Result<Arc<BatchRecord>, ServiceError> {
-        self.past_batch(id).await.map_err(|error| match error.code {
+        self.find_batch(id).await.map_err(|error| match error.code {
             ErrorCode::BatchNotFound => {
                 let message = format!(
                     "`{id}` was accepted with this Idempotency-Key and has ended. It is not run again, and no longer \

@@ -2,6 +2,7 @@
 //!
 //! The crate `libra_drivers` launches and ends these servers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use libra_api::{DriverPhase, ServerDriverReport, ServerDriverResponse};
@@ -12,6 +13,7 @@ use libra_proto::registry::{
 use libra_proto::secrets;
 use libra_proto::types::{ErrorClass, NodeId, SessionId};
 use libra_raft::registry::Registry;
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -19,12 +21,36 @@ use uuid::Uuid;
 use crate::{BackgroundService, Caller, ServerService, ServiceError};
 
 /// Long polling: a running driver gets the response to its report after this time, or as soon as the driver must stop.
-const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
+pub(crate) const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of servers that a session may lose within `DEATH_PERIOD_MS`. If the session loses one more, it
 /// fails.
 const MAX_DEATHS: usize = 10;
 const DEATH_PERIOD_MS: u64 = 600_000;
+
+/// When each admitted driver last sent a report to this node, by the id of its server or batch.
+#[derive(Default)]
+pub(crate) struct ReportTimes(Mutex<BTreeMap<String, Instant>>);
+
+impl ReportTimes {
+    /// Notes a report of the admitted driver. Other reports must not count, because they would hide its silence.
+    pub(crate) fn note(&self, id: String, is_live: impl Fn(&str) -> bool) {
+        let mut times = self.0.lock();
+        if times.insert(id, Instant::now()).is_none() {
+            // A driver's last report may go to another node, so ended drivers are removed here.
+            times.retain(|id, _| is_live(id));
+        }
+    }
+
+    pub(crate) fn last(&self, id: &str) -> Option<Instant> {
+        self.0.lock().get(id).copied()
+    }
+}
+
+/// Whether this is the secret that Libra has given to the driver of the launch.
+pub(crate) fn is_secret_of(launch: Option<&Launch>, secret: &str) -> bool {
+    launch.is_some_and(|it| it.secret_hash == Sha256::digest(secret).as_slice())
+}
 
 /// Returns the command that ends a server whose driver is lost. The session of an exclusive server continues on a new
 /// one, or fails if it has lost too many (`MAX_DEATHS`).
@@ -97,20 +123,21 @@ impl ServerService {
         &self,
         caller: &Caller,
         id: &str,
+        secret: &str,
         report: ServerDriverReport,
     ) -> Result<ServerDriverResponse, ServiceError> {
         let until = Instant::now() + MAX_RESPONSE_DELAY;
-        if self.core.view(|registry| registry.server(id).is_some()) {
-            self.driver_reports
-                .lock()
-                .insert(id.to_owned(), Instant::now());
+        let is_admitted = |server: &ServerRecord| is_driver(server, &report.driver);
+        if self.core.view(|it| it.server(id).is_some_and(is_admitted)) {
+            let exists = |id: &str| self.core.view(|it| it.server(id).is_some());
+            self.report_times.note(id.to_owned(), exists);
         }
         let wanted = loop {
             self.core.read_index(caller).await?;
             let now_ms = self.core.now_ms();
             let (wanted, change) = self
                 .core
-                .view(|registry| handle_report(registry, id, &report, now_ms));
+                .view(|registry| handle_report(registry, id, secret, &report, now_ms));
             if let Some(change) = change {
                 // The registry refuses the change if the server has changed since `handle_report` has read it.
                 // Then the loop tries again.
@@ -124,12 +151,10 @@ impl ServerService {
                 break wanted;
             }
         };
-        if !wanted {
-            self.driver_reports.lock().remove(id);
-        }
+        let controller = self.core.view(|it| it.controller_of(it.server(id)?));
         Ok(ServerDriverResponse {
             wanted,
-            coordinators: self.rest_urls_for(id),
+            coordinators: self.rest_urls(controller),
         })
     }
 
@@ -150,20 +175,12 @@ impl ServerService {
         false
     }
 
-    /// Returns the REST URLs of all nodes. The first one belongs to the server's controller.
-    fn rest_urls_for(&self, id: &str) -> Vec<String> {
-        let controller = self
-            .core
-            .view(|registry| registry.controller_of(registry.server(id)?));
-        let leader = || self.core.registry.handle.leader().map(|leader| leader.0);
-        self.rest_urls(controller.or_else(leader).unwrap_or_default())
-    }
-
-    /// Returns the REST URLs of all nodes. The first one belongs to the node with the id `first`.
-    pub(crate) fn rest_urls(&self, first: u64) -> Vec<String> {
+    /// Returns the REST URLs of all nodes, beginning with that of the node `first`; `None` = the leader.
+    pub(crate) fn rest_urls(&self, first: Option<u64>) -> Vec<String> {
+        let first = first.or_else(|| self.core.registry.handle.leader().map(|leader| leader.0));
         self.core.view(|registry| {
             let mut nodes: Vec<_> = registry.nodes().collect();
-            nodes.sort_by_key(|node| node.node_id != first);
+            nodes.sort_by_key(|node| Some(node.node_id) != first);
             nodes.into_iter().map(|node| self.url_of(node)).collect()
         })
     }
@@ -184,7 +201,7 @@ impl ServerService {
 impl BackgroundService {
     /// Returns when the server's driver last sent a report to this node; `None` if it has sent none.
     pub fn last_server_report(&self, server: &str) -> Option<Instant> {
-        self.servers.driver_reports.lock().get(server).copied()
+        self.servers.report_times.last(server)
     }
 }
 
@@ -197,6 +214,7 @@ fn is_driver(server: &ServerRecord, driver: &str) -> bool {
 fn handle_report(
     registry: &Registry,
     id: &str,
+    secret: &str,
     report: &ServerDriverReport,
     now_ms: u64,
 ) -> (bool, Option<command::Kind>) {
@@ -204,6 +222,7 @@ fn handle_report(
         return (false, None);
     };
     let is_admitted = is_driver(known, &report.driver);
+    let knows_secret = is_secret_of(known.launch.as_ref(), secret);
     match (known.state(), report.phase) {
         (ServerState::Ending, DriverPhase::Ended) if is_admitted => {
             let id = known.id.clone();
@@ -212,7 +231,7 @@ fn handle_report(
         }
         (ServerState::Ending | ServerState::Unspecified, _) => (false, None),
         (ServerState::Starting, DriverPhase::Starting) => {
-            let is_first = known.driver.is_none() && knows_secret(known, report);
+            let is_first = known.driver.is_none() && knows_secret;
             let admitted = is_first.then(|| {
                 put_server(ServerRecord {
                     driver: Some(Driver {
@@ -224,9 +243,7 @@ fn handle_report(
             });
             (is_first || is_admitted, admitted)
         }
-        (ServerState::Starting, DriverPhase::Ready)
-            if is_admitted && knows_secret(known, report) =>
-        {
+        (ServerState::Starting, DriverPhase::Ready) if is_admitted && knows_secret => {
             (true, Some(put_server(ready(known, report))))
         }
         (_, DriverPhase::Failed) if is_admitted => {
@@ -242,15 +259,6 @@ fn handle_report(
         (_, DriverPhase::Running) if is_admitted => (true, new_executors(known, report)),
         _ => (is_admitted, None),
     }
-}
-
-fn knows_secret(known: &ServerRecord, report: &ServerDriverReport) -> bool {
-    let expected = known
-        .launch
-        .as_ref()
-        .map(|launch| launch.secret_hash.as_slice());
-    let shown = report.secret.as_deref().unwrap_or_default();
-    !shown.is_empty() && expected == Some(Sha256::digest(shown).as_slice())
 }
 
 /// Returns the server's new record, with the address of its driver. The secret of the launch is removed from the

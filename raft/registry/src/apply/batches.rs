@@ -11,7 +11,7 @@ use libra_proto::registry::{
 use libra_proto::types::{BatchId, ErrorClass};
 
 use super::{Outcome, Step, done, malformed};
-use crate::batch_index::{deadline_ms, must_stop};
+use crate::batch_index::deadline_ms;
 use crate::error::{over_limit, reject};
 
 impl Step<'_> {
@@ -221,7 +221,7 @@ impl Step<'_> {
         let now = self.now;
         let Ok(batch) = self.batch(id) else { return };
         let is_overdue = deadline_ms(batch).is_some_and(|deadline| deadline <= now);
-        if batch.state().has_ended() || must_stop(batch) || !is_overdue {
+        if batch.state().has_ended() || batch.must_stop() || !is_overdue {
             return;
         }
         let runs = batch.driver.is_some();

@@ -221,7 +221,6 @@ impl Process {
             let report = ServerDriverReport {
                 driver: format!("driver-{}", self.index),
                 phase,
-                secret: Some(self.spec.secret.clone()),
                 host: spark::HOST.to_owned(),
                 port: self.port(),
                 token: "token".to_owned(),
@@ -231,14 +230,14 @@ impl Process {
                 lacks_executors: false,
                 reason: START_ERROR.to_owned(),
             };
-            let id = self.spec.id.clone();
+            let (id, secret) = (self.spec.id.clone(), self.spec.secret.clone());
             let answer = self.world.at(node, |inside| async move {
                 let caller = inside.service.caller(Instant::now());
                 Box::pin(
                     inside
                         .service
                         .servers
-                        .on_server_report(&caller, &id, report),
+                        .on_server_report(&caller, &id, &secret, report),
                 )
                 .await
             });

@@ -85,7 +85,7 @@ fn rest(job: &str) -> Vec<Row> {
         ("GET /swagger-ui/", "", "", OPEN),
         ("GET /swagger-ui/{file}", "/swagger-ui/swagger-ui.css", "", OPEN),
         ("POST /spark/servers/{id}", "/spark/servers/none",
-            r#"{"driver": "a", "phase": "starting", "secret": "guessed"}"#, OPEN),
+            r#"{"driver": "a", "phase": "starting"}"#, OPEN),
         ("POST /spark/batches/{id}", "/spark/batches/batch-1", r#"{"driver": "a", "phase": "starting"}"#, OPEN),
         ("POST /spark/batches/{id}/locks", "/spark/batches/batch-1/locks", r#"{"process": "a", "sequence": 1, "locks": [], "knownVersion": 0}"#, "000000000"),
         ("PUT /spark/batches/{id}/log", "/spark/batches/batch-1/log?offset=0", "", "000000000"),

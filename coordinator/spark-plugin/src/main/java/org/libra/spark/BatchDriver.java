@@ -2,31 +2,29 @@ package org.libra.spark;
 
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
+import java.io.InputStream;
 import java.net.URISyntaxException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.security.DigestInputStream;
-import java.security.MessageDigest;
-import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import org.apache.commons.codec.digest.DigestUtils;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.launch.BatchAgent;
 import org.libra.spark.launch.BatchFiles;
 import org.libra.spark.launch.BatchListener;
 import org.libra.spark.launch.BatchLog;
 import org.libra.spark.launch.BatchProgram;
-import org.libra.spark.launch.BatchProgram.Clock;
 import org.libra.spark.launch.BatchWatchdog;
 import org.libra.spark.launch.CoordinatorClient;
 import org.libra.spark.launch.ExceptionExtractor;
+import org.libra.spark.launch.Threads;
 import org.libra.spark.protocol.BatchMessages.FileToDownload;
 import org.libra.spark.protocol.BatchMessages.Report;
 import org.libra.spark.protocol.BatchMessages.Response;
@@ -107,28 +105,25 @@ public final class BatchDriver {
   private volatile boolean isStopped;
   private volatile boolean hasEnded;
 
-  private BatchDriver(String id, List<String> addresses, String earlier) throws Exception {
+  private BatchDriver(String id, String addresses, String earlier) throws Exception {
     path = "/spark/batches/" + id;
     name = earlier == null ? UUID.randomUUID().toString() : earlier;
     boolean isReplacement = earlier != null;
-    List<String> next = List.of(id, String.join(",", addresses), name);
+    List<String> next = List.of(id, addresses, name);
     watchdog =
         isReplacement
             ? BatchWatchdog.noOp()
             : BatchWatchdog.start(
                 folder, plugin() + ":" + sparkHome() + "/jars/*", BatchDriver.class, next);
-    coordinators =
-        new CoordinatorClient(
-            addresses, System.getenv().getOrDefault(CoordinatorClient.SECRET_ENV_VAR, ""));
+    coordinators = CoordinatorClient.ofDriver(addresses);
     log = new BatchLog(BatchProgram.logFile(folder), path, coordinators);
   }
 
   public static void main(String[] args) throws Exception {
     boolean isReplacement = args.length > 2;
-    BatchDriver driver =
-        new BatchDriver(args[0], List.of(args[1].split(",")), isReplacement ? args[2] : null);
+    BatchDriver driver = new BatchDriver(args[0], args[1], isReplacement ? args[2] : null);
     driver.program = BatchProgram.startedByEarlierDriver(driver.folder);
-    driver.inBackground("libra-parent", driver::endWithParent);
+    Threads.startDaemon("libra-parent", driver::endWithParent);
     // A driver that replaces a killed one waits longer for permission. The program may already be
     // running, and no other process can report its result.
     long withinMs = isReplacement ? REPORT_WITHIN_MS : ADMISSION_WITHIN_MS;
@@ -148,8 +143,8 @@ public final class BatchDriver {
     }
     driver.log.updateReplicasAndSizeLimit(admission);
     Runtime.getRuntime().addShutdownHook(new Thread(driver::stopOnSignal, "libra-stop"));
-    driver.inBackground("libra-log", driver::copyLog);
-    driver.inBackground("libra-reports", driver::reportUntilEnd);
+    Threads.startDaemon("libra-log", driver::copyLog);
+    Threads.startDaemon("libra-reports", driver::reportUntilEnd);
     driver.run(admission.submitCommand());
     driver.isDone.countDown();
     System.exit(0);
@@ -173,15 +168,15 @@ public final class BatchDriver {
       end = new Outcome(1, List.of("the program did not start: " + error.getMessage()));
     }
     boolean isWanted = true;
-    long since = Clock.monotonicMillis();
-    while (isWanted && Clock.monotonicMillis() - since < REPORT_WITHIN_MS) {
+    long since = Threads.monotonicMillis();
+    while (isWanted && Threads.monotonicMillis() - since < REPORT_WITHIN_MS) {
       boolean isCopied = log.bytesToReplicate() == 0 || log.tryReplicateAll();
-      if (!isCopied && Clock.monotonicMillis() - since < COPY_WITHIN_MS) {
+      if (!isCopied && Threads.monotonicMillis() - since < COPY_WITHIN_MS) {
         // Send a heartbeat to get the current list of coordinators that store the log.
         Response answer = send(report("running"));
         if (answer != null && answer.mayContinue()) {
           log.updateReplicasAndSizeLimit(answer);
-          Clock.sleep(LOG_PAUSE_MS);
+          Threads.sleep(LOG_PAUSE_MS);
           continue;
         }
       }
@@ -192,7 +187,7 @@ public final class BatchDriver {
         if (answer != null) {
           log.updateReplicasAndSizeLimit(answer);
         }
-        Clock.sleep(PAUSE_MS);
+        Threads.sleep(PAUSE_MS);
       }
     }
     hasEnded = true;
@@ -278,20 +273,14 @@ public final class BatchDriver {
           throw new IOException(
               "cannot get " + to.getFileName() + ": " + error.getMessage(), error);
         }
-        Clock.sleep(PAUSE_MS * (failures + 1));
+        Threads.sleep(PAUSE_MS * (failures + 1));
       }
     }
   }
 
   private static String sha256(Path file) throws IOException {
-    try {
-      MessageDigest digest = MessageDigest.getInstance("SHA-256");
-      try (DigestInputStream in = new DigestInputStream(Files.newInputStream(file), digest)) {
-        in.transferTo(java.io.OutputStream.nullOutputStream());
-      }
-      return HexFormat.of().formatHex(digest.digest());
-    } catch (NoSuchAlgorithmException impossible) {
-      throw new IllegalStateException(impossible);
+    try (InputStream in = Files.newInputStream(file)) {
+      return DigestUtils.sha256Hex(in);
     }
   }
 
@@ -323,7 +312,7 @@ public final class BatchDriver {
       if (answer.mustStopProgram() || !answer.mayContinue()) {
         stop();
       }
-      Clock.sleep(LOG_PAUSE_MS);
+      Threads.sleep(LOG_PAUSE_MS);
     }
   }
 
@@ -331,7 +320,7 @@ public final class BatchDriver {
     while (!hasEnded) {
       log.tryReplicateAll();
       log.truncateIfTooLong();
-      Clock.sleep(LOG_PAUSE_MS);
+      Threads.sleep(LOG_PAUSE_MS);
     }
   }
 
@@ -342,7 +331,7 @@ public final class BatchDriver {
   private void endWithParent() {
     String parent = System.getenv(PARENT);
     while (parent == null || ProcessHandle.of(Long.parseLong(parent)).isPresent()) {
-      Clock.sleep(PAUSE_MS * 2);
+      Threads.sleep(PAUSE_MS * 2);
     }
     stop();
     leave();
@@ -402,21 +391,9 @@ public final class BatchDriver {
 
   /** Sends a report until a coordinator answers; null if none has answered in time. */
   private Response untilAnswered(Report report, long withinMs) {
-    long since = Clock.monotonicMillis();
-    while (Clock.monotonicMillis() - since < withinMs) {
-      Response answer = send(report);
-      if (answer != null) {
-        return answer;
-      }
-      Clock.sleep(PAUSE_MS);
-    }
-    return null;
-  }
-
-  private void inBackground(String thread, Runnable work) {
-    Thread started = new Thread(work, thread);
-    started.setDaemon(true);
-    started.start();
+    long since = Threads.monotonicMillis();
+    return coordinators.postUntilAnswered(
+        path, report, Response.class, () -> Threads.monotonicMillis() - since >= withinMs);
   }
 
   /** Returns the path of this plug-in's jar. */

@@ -14,6 +14,7 @@ import org.libra.spark.compat.JdkInternals;
 import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.grants.ConnectToken;
 import org.libra.spark.launch.CoordinatorClient;
+import org.libra.spark.launch.Threads;
 import org.libra.spark.protocol.ServerMessages.Report;
 import org.libra.spark.protocol.ServerMessages.Response;
 import org.libra.spark.scheduler.CoreScheduler;
@@ -24,13 +25,13 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.util.Either;
 
 /**
- * The driver of a Spark server that Libra has launched, for one session or for a server group.
- * It runs a Spark Connect server.
+ * The driver of a Spark server that Libra has launched, for one session or for a server group. It
+ * runs a Spark Connect server.
  *
  * <p>Before it creates a SparkContext, the driver asks a coordinator whether it may run. If Libra
- * launched several drivers for one server, only the first gets permission. The driver then
- * reports its address, and asks again every few seconds. It exits as soon as a coordinator refuses.
- * If no coordinator answers for a long time, the driver exits as soon as it is idle.
+ * launched several drivers for one server, only the first gets permission. The driver then reports
+ * its address, and asks again every few seconds. It exits as soon as a coordinator refuses. If no
+ * coordinator answers for a long time, the driver exits as soon as it is idle.
  *
  * <p>The arguments are: the server's id; the REST addresses of the coordinators, separated by
  * commas; and the number of seconds for which the driver waits for an answer. The secret in {@code
@@ -46,7 +47,6 @@ public final class ServerDriver {
           ExecuteStatus.Canceled$.MODULE$,
           ExecuteStatus.Closed$.MODULE$);
   private static final String INTERCEPTORS = "spark.connect.grpc.interceptor.classes";
-  private static final long PAUSE_MS = 500;
 
   /** For this long after Spark's start, a lack of executors is not reported as a problem. */
   private static final long EXECUTORS_WITHIN_MS = 30_000;
@@ -54,33 +54,30 @@ public final class ServerDriver {
   /** How long Spark may take to stop. */
   private static final long STOP_WITHIN_MS = 20_000;
 
-  private final String id;
+  private final String path;
 
   /** A random id of this process. Libra may launch several processes for one server. */
   private final String driver = UUID.randomUUID().toString();
 
   private final long patienceMs;
   private final CoordinatorClient coordinators;
-  private volatile long lastAnswerMs = now();
+  private volatile long lastAnswerMs = Threads.monotonicMillis();
   private volatile boolean hasStarted;
 
-  private ServerDriver(String id, List<String> coordinators, long patienceMs) throws Exception {
-    this.id = id;
-    this.coordinators = new CoordinatorClient(coordinators, "");
+  private ServerDriver(String id, String coordinators, long patienceMs) throws Exception {
+    this.path = "/spark/servers/" + id;
+    this.coordinators = CoordinatorClient.ofDriver(coordinators);
     this.patienceMs = patienceMs;
   }
 
   public static void main(String[] args) throws Exception {
     long patienceMs = Long.parseLong(args[2]) * 1000;
-    ServerDriver server = new ServerDriver(args[0], List.of(args[1].split(",")), patienceMs);
-    if (!server.isWanted(
-        Report.starting(server.driver, System.getenv(CoordinatorClient.SECRET_ENV_VAR)))) {
+    ServerDriver server = new ServerDriver(args[0], args[1], patienceMs);
+    if (!server.isWanted(Report.starting(server.driver))) {
       LOG.info("Libra does not want this driver: another one runs, or the session has ended");
       System.exit(0);
     }
-    Thread signs = new Thread(server::showLife, "libra");
-    signs.setDaemon(true);
-    signs.start();
+    Threads.startDaemon("libra-reports", server::reportDuringStart);
     SparkSession session = server.serve();
     server.hasStarted = true;
     SparkContext context = session.sparkContext();
@@ -98,10 +95,10 @@ public final class ServerDriver {
    * Sends heartbeats while Spark starts, which takes seconds. Exits if Libra answers that this
    * driver must end.
    */
-  private void showLife() {
+  private void reportDuringStart() {
     while (!hasStarted) {
       if (!isWanted(Report.running(driver, 0, false))) {
-        ask(Report.ended(driver));
+        coordinators.post(path, Report.ended(driver), Response.class);
         Runtime.getRuntime().halt(0);
       }
     }
@@ -141,15 +138,17 @@ public final class ServerDriver {
       ConnectToken.set(context.conf(), token);
       SparkConnectService.start(context);
       Report ready =
-          Report.ready(
+          new Report(
               driver,
-              System.getenv(CoordinatorClient.SECRET_ENV_VAR),
+              "ready",
               context.conf().get("spark.driver.host"),
               SparkConnectService$.MODULE$.localPort(),
               token,
               context.applicationId(),
               context.uiWebUrl().getOrElse(() -> ""),
-              executors(context));
+              executors(context),
+              false,
+              null);
       if (!isWanted(ready)) {
         stop(session);
       }
@@ -188,42 +187,35 @@ public final class ServerDriver {
   }
 
   private void stop(SparkSession session) {
-    Thread limit =
-        new Thread(
-            () -> {
-              sleep(STOP_WITHIN_MS);
-              Runtime.getRuntime().halt(1);
-            });
-    limit.setDaemon(true);
-    limit.start();
+    Threads.startDaemon(
+        "libra-stop",
+        () -> {
+          Threads.sleep(STOP_WITHIN_MS);
+          Runtime.getRuntime().halt(1);
+        });
     LOG.info("the session has ended, or Libra is gone: this server ends");
     session.stop();
-    ask(Report.ended(driver));
+    coordinators.post(path, Report.ended(driver), Response.class);
     System.exit(0);
   }
 
-  private boolean isWanted(Report report) {
-    Response answer = untilAnswered(report);
-    return answer != null && answer.mayContinue();
-  }
-
   /**
-   * Resends a report until a coordinator answers. Gives up and returns null if the timeout has
+   * Sends a report, and returns whether this driver may continue. Gives up if the timeout has
    * passed and no statement is running.
    */
-  private Response untilAnswered(Report report) {
-    while (true) {
-      Response answer = ask(report);
-      if (answer != null) {
-        lastAnswerMs = now();
-        return answer;
-      }
-      if (now() - lastAnswerMs > patienceMs && !isBusy()) {
-        LOG.warn("no coordinator of Libra has answered for {} s", patienceMs / 1000);
-        return null;
-      }
-      sleep(PAUSE_MS);
+  private boolean isWanted(Report report) {
+    Response answer =
+        coordinators.postUntilAnswered(
+            path,
+            report,
+            Response.class,
+            () -> Threads.monotonicMillis() - lastAnswerMs > patienceMs && !isBusy());
+    if (answer == null) {
+      LOG.warn("no coordinator of Libra has answered for {} s", patienceMs / 1000);
+      return false;
     }
+    lastAnswerMs = Threads.monotonicMillis();
+    return answer.mayContinue();
   }
 
   /**
@@ -238,23 +230,6 @@ public final class ServerDriver {
               .anyMatch(statement -> !ENDED.contains(statement.status()));
     } catch (RuntimeException notStarted) {
       return false;
-    }
-  }
-
-  /** Sends a report once. Returns the first answer of a coordinator, or null if none answers. */
-  private Response ask(Report report) {
-    return coordinators.post("/spark/servers/" + id, report, Response.class);
-  }
-
-  private static long now() {
-    return System.nanoTime() / 1_000_000;
-  }
-
-  private static void sleep(long ms) {
-    try {
-      Thread.sleep(ms);
-    } catch (InterruptedException stopped) {
-      Thread.currentThread().interrupt();
     }
   }
 }

@@ -105,7 +105,7 @@ public final class BatchListener extends SparkListener {
   public void onTaskEnd(SparkListenerTaskEnd event) {
     synchronized (BatchListener.class) {
       USAGE.add(TaskUsage.of(event, coresPerTask));
-      if (BatchProgram.Clock.monotonicMillis() - writtenAt > INTERVAL_MS) {
+      if (Threads.monotonicMillis() - writtenAt > INTERVAL_MS) {
         write();
       }
     }
@@ -134,6 +134,6 @@ public final class BatchListener extends SparkListener {
     } catch (IOException error) {
       LOG.debug("cannot write {}", file, error);
     }
-    writtenAt = BatchProgram.Clock.monotonicMillis();
+    writtenAt = Threads.monotonicMillis();
   }
 }

@@ -46,9 +46,7 @@ public final class BatchLockReporter {
     }
     LockRegistryClient registry = LockRegistries.OF_PROCESS.withId(words[0]);
     LockRegistries.OF_PROCESS.requireForAllStatements();
-    Thread thread = new Thread(() -> send(registry, coordinators, words[1]), "libra-locks");
-    thread.setDaemon(true);
-    thread.start();
+    Threads.startDaemon("libra-locks", () -> send(registry, coordinators, words[1]));
     isStarted = true;
   }
 

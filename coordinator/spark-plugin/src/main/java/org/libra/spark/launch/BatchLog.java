@@ -8,7 +8,6 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import org.libra.spark.launch.BatchProgram.Clock;
 import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.slf4j.Logger;
@@ -117,9 +116,9 @@ public final class BatchLog {
   }
 
   private void send(int node, String url) throws IOException, InterruptedException {
-    long since = Clock.monotonicMillis();
+    long since = Threads.monotonicMillis();
     try (RandomAccessFile log = new RandomAccessFile(file.toFile(), "r")) {
-      while (Clock.monotonicMillis() - since < TURN_MS) {
+      while (Threads.monotonicMillis() - since < TURN_MS) {
         long offset = stored.getOrDefault(node, 0L);
         int length = (int) Math.min(chunk.length, bytesToReplicate() - offset);
         if (length <= 0) {

@@ -223,12 +223,12 @@ public final class BatchProgram {
       if (process() != null) {
         goneSince = 0;
       } else if (goneSince == 0) {
-        goneSince = Clock.monotonicMillis();
-      } else if (Clock.monotonicMillis() - goneSince
+        goneSince = Threads.monotonicMillis();
+      } else if (Threads.monotonicMillis() - goneSince
           > (hasBegun() ? EXIT_CODE_WITHIN_MS : PROCESS_ID_WITHIN_MS)) {
         return UNKNOWN_EXIT_CODE;
       }
-      Clock.sleep(POLL_MS);
+      Threads.sleep(POLL_MS);
     }
   }
 
@@ -275,9 +275,9 @@ public final class BatchProgram {
     LOG.info("ending {} processes of the batch", all.size());
     // Signal every process, because Spark does not forward SIGTERM to Python.
     all.forEach(ProcessHandle::destroy);
-    long until = Clock.monotonicMillis() + END_WITHIN_MS;
-    while (all.stream().anyMatch(ProcessHandle::isAlive) && Clock.monotonicMillis() < until) {
-      Clock.sleep(POLL_MS);
+    long until = Threads.monotonicMillis() + END_WITHIN_MS;
+    while (all.stream().anyMatch(ProcessHandle::isAlive) && Threads.monotonicMillis() < until) {
+      Threads.sleep(POLL_MS);
     }
     Stream.concat(all.stream(), processes().stream()).forEach(ProcessHandle::destroyForcibly);
   }
@@ -330,24 +330,6 @@ public final class BatchProgram {
       all.sorted(Comparator.reverseOrder()).map(Path::toFile).forEach(File::delete);
     } catch (IOException | UncheckedIOException noSuchFile) {
       LOG.debug("nothing to delete", noSuchFile);
-    }
-  }
-
-  /** A monotonic clock for measuring intervals. */
-  public static final class Clock {
-    private Clock() {}
-
-    /** Returns the time in milliseconds, from an arbitrary start. */
-    public static long monotonicMillis() {
-      return TimeUnit.NANOSECONDS.toMillis(System.nanoTime());
-    }
-
-    public static void sleep(long ms) {
-      try {
-        Thread.sleep(ms);
-      } catch (InterruptedException stopped) {
-        Thread.currentThread().interrupt();
-      }
     }
   }
 }

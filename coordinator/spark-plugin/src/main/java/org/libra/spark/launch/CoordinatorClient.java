@@ -28,7 +28,6 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
-import org.libra.spark.launch.BatchProgram.Clock;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.ResponseToDriver;
 import org.slf4j.Logger;
@@ -41,7 +40,7 @@ public final class CoordinatorClient {
   /**
    * The environment variable that holds the driver's secret, which proves that Libra launched it.
    */
-  public static final String SECRET_ENV_VAR = "SPARK_LIBRA_SECRET";
+  static final String SECRET_ENV_VAR = "SPARK_LIBRA_SECRET";
 
   /**
    * The environment variable with the CA certificates that the driver trusts, in PEM form. If it is
@@ -52,6 +51,8 @@ public final class CoordinatorClient {
   private static final Logger LOG = LoggerFactory.getLogger(CoordinatorClient.class);
   private static final String SECRET_HEADER = "Libra-Secret";
   private static final Duration CONNECT_WITHIN = Duration.ofSeconds(3);
+
+  private static final long RETRY_PAUSE_MS = 500;
 
   /** The request timeout. It is longer than a coordinator's long poll. */
   private static final Duration ANSWER_WITHIN = Duration.ofSeconds(10);
@@ -70,7 +71,7 @@ public final class CoordinatorClient {
    * Creates the client.
    *
    * @param addresses the REST URLs of the coordinators
-   * @param secret is sent with each request, unless it is empty
+   * @param secret is sent with each request
    */
   public CoordinatorClient(List<String> addresses, String secret)
       throws GeneralSecurityException, IOException {
@@ -84,8 +85,23 @@ public final class CoordinatorClient {
     client = builder.build();
   }
 
-  List<String> addresses() {
-    return addresses;
+  /** Creates the client of a driver. {@code addresses} are separated by commas. */
+  public static CoordinatorClient ofDriver(String addresses)
+      throws GeneralSecurityException, IOException {
+    return new CoordinatorClient(
+        List.of(addresses.split(",")), System.getenv().getOrDefault(SECRET_ENV_VAR, ""));
+  }
+
+  /** Resends a report until a coordinator answers. Returns null if the caller gives up first. */
+  public <T extends ResponseToDriver> T postUntilAnswered(
+      String path, Object report, Class<T> answerType, BooleanSupplier givesUp) {
+    while (true) {
+      T answer = post(path, report, answerType);
+      if (answer != null || givesUp.getAsBoolean()) {
+        return answer;
+      }
+      Threads.sleep(RETRY_PAUSE_MS);
+    }
   }
 
   /**
@@ -172,7 +188,7 @@ public final class CoordinatorClient {
         client.sendAsync(request(url).GET().build(), toFile);
     try {
       long length = 0;
-      long since = Clock.monotonicMillis();
+      long since = Threads.monotonicMillis();
       while (!isStopped.getAsBoolean()) {
         try {
           return response.get(LOOK_MS, TimeUnit.MILLISECONDS).statusCode();
@@ -180,8 +196,8 @@ public final class CoordinatorClient {
           long next = file.toFile().length();
           if (next != length) {
             length = next;
-            since = Clock.monotonicMillis();
-          } else if (Clock.monotonicMillis() - since > maxSilence.toMillis()) {
+            since = Threads.monotonicMillis();
+          } else if (Threads.monotonicMillis() - since > maxSilence.toMillis()) {
             throw new IOException(
                 url + ": nothing has arrived for " + maxSilence.toSeconds() + " s", notComplete);
           }
@@ -197,8 +213,7 @@ public final class CoordinatorClient {
   }
 
   private HttpRequest.Builder request(String url) {
-    HttpRequest.Builder builder = HttpRequest.newBuilder(URI.create(url));
-    return secret.isEmpty() ? builder : builder.header(SECRET_HEADER, secret);
+    return HttpRequest.newBuilder(URI.create(url)).header(SECRET_HEADER, secret);
   }
 
   /**

@@ -8,17 +8,15 @@ public final class ServerMessages {
   private ServerMessages() {}
 
   /**
-   * A status report from a driver to a coordinator. The factory methods show which fields each
-   * phase has.
+   * A status report from a driver to a coordinator. Only the phase {@code ready} has the address
+   * and the token.
    *
    * @param driverId the random id of the driver's process
-   * @param secret proves that Libra has launched the driver
    * @param token the token that clients need for the driver's Spark Connect server
    */
   public record Report(
       @JsonProperty("driver") String driverId,
       String phase,
-      @MayBeAbsent String secret,
       @MayBeAbsent String host,
       @MayBeAbsent Integer port,
       @MayBeAbsent String token,
@@ -28,48 +26,24 @@ public final class ServerMessages {
       @MayBeAbsent boolean lacksExecutors,
       @MayBeAbsent @JsonProperty("reason") String failureReason) {
     /** Creates the first report, which asks whether the driver may start Spark. */
-    public static Report starting(String driverId, String secret) {
-      return new Report(driverId, "starting", secret, null, null, null, null, null, 0, false, null);
-    }
-
-    /** Creates the report sent once the Spark Connect server accepts connections. */
-    public static Report ready(
-        String driverId,
-        String secret,
-        String host,
-        int port,
-        String token,
-        String sparkApplicationId,
-        String uiUrl,
-        int executors) {
-      return new Report(
-          driverId,
-          "ready",
-          secret,
-          host,
-          port,
-          token,
-          sparkApplicationId,
-          uiUrl,
-          executors,
-          false,
-          null);
+    public static Report starting(String driverId) {
+      return new Report(driverId, "starting", null, null, null, null, null, 0, false, null);
     }
 
     /** Creates the heartbeat report of a running driver. */
     public static Report running(String driverId, int executors, boolean lacksExecutors) {
       return new Report(
-          driverId, "running", null, null, null, null, null, null, executors, lacksExecutors, null);
+          driverId, "running", null, null, null, null, null, executors, lacksExecutors, null);
     }
 
     /** Creates the report sent when Spark fails to start. */
     public static Report failed(String driverId, String reason) {
-      return new Report(driverId, "failed", null, null, null, null, null, null, 0, false, reason);
+      return new Report(driverId, "failed", null, null, null, null, null, 0, false, reason);
     }
 
     /** Creates the report sent when the driver is exiting. */
     public static Report ended(String driverId) {
-      return new Report(driverId, "ended", null, null, null, null, null, null, 0, false, null);
+      return new Report(driverId, "ended", null, null, null, null, null, 0, false, null);
     }
   }
 

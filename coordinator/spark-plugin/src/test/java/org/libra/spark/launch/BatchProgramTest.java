@@ -42,7 +42,7 @@ final class BatchProgramTest {
         "trap \"sleep 1; touch cleaned; exit\" TERM; touch ready; while :; do sleep 0.1; done";
     BatchProgram program = start("sh -c '" + child + "' & wait");
     while (!Files.exists(work.resolve("ready"))) {
-      BatchProgram.Clock.sleep(10);
+      Threads.sleep(10);
     }
     new Thread(program::terminate).start();
     assertEquals(128 + 15, program.waitFor());
@@ -68,7 +68,7 @@ final class BatchProgramTest {
   void aProgramWithoutAProcessIdIsNotLost() throws IOException {
     BatchProgram program = start("sleep 3; exit 5");
     while (!Files.exists(BatchProgram.logFile(folder))) {
-      BatchProgram.Clock.sleep(10);
+      Threads.sleep(10);
     }
     Files.delete(folder.resolve("pid"));
     assertEquals(5, program.waitFor());

@@ -16,7 +16,6 @@ import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.libra.spark.launch.BatchProgram.Clock;
 
 final class CoordinatorsTest {
   @TempDir private Path folder;
@@ -64,13 +63,13 @@ final class CoordinatorsTest {
   void aDownloadEndsWhenNobodyNeedsIt() throws Exception {
     Path file = folder.resolve("file");
     CoordinatorClient coordinators = new CoordinatorClient(List.of(coordinator("hel")), "");
-    long until = Clock.monotonicMillis() + 500;
+    long until = Threads.monotonicMillis() + 500;
     IOException error =
         assertThrows(
             IOException.class,
             () ->
                 coordinators.download(
-                    "/file", file, Duration.ofHours(1), () -> Clock.monotonicMillis() > until));
+                    "/file", file, Duration.ofHours(1), () -> Threads.monotonicMillis() > until));
     assertTrue(error.getMessage().contains("stopped"), error.getMessage());
   }
 }
