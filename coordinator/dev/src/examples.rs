@@ -54,19 +54,15 @@ pub(crate) fn prepare(
     backend: &Backend,
     stop: &Stop,
 ) -> Result<()> {
-    let deadline = Instant::now() + READY_TIMEOUT;
-    while !nodes.all().iter().all(is_ready) {
+    let ready = stop.poll(READY_TIMEOUT, || {
         nodes.report_ended(true)?;
-        if stop.is_requested() {
-            return Ok(());
-        }
-        ensure!(
-            Instant::now() < deadline,
-            "the coordinators are not ready after {} s",
-            READY_TIMEOUT.as_secs()
-        );
-        std::thread::park_timeout(POLL_INTERVAL);
-    }
+        Ok(nodes.all().iter().all(is_ready).then_some(()))
+    })?;
+    ensure!(
+        ready.is_some(),
+        "the coordinators are not ready after {} s",
+        READY_TIMEOUT.as_secs()
+    );
     let Some(first) = nodes.all().first() else {
         bail!("there is no coordinator");
     };

@@ -34,6 +34,21 @@ pub(crate) struct Pyspark {
 }
 
 impl Pyspark {
+    /// Returns a command that runs a script of Spark in `folder`, without the settings of any other Spark.
+    pub(crate) fn command(&self, script: &str, folder: &Path) -> Command {
+        let mut command = Command::new(self.home.join("bin").join(script));
+        command
+            .current_dir(folder)
+            .env("SPARK_HOME", &self.home)
+            .envs(self.java_variable())
+            .env("SPARK_LOCAL_IP", "127.0.0.1")
+            .env("PYSPARK_PYTHON", &self.python);
+        for name in ["SPARK_CONF_DIR", "SPARK_REMOTE", "PYSPARK_SUBMIT_ARGS"] {
+            command.env_remove(name);
+        }
+        command
+    }
+
     /// The environment variable that selects the Java with the class archive.
     pub(crate) fn java_variable(&self) -> Option<(&'static str, String)> {
         Some(("JAVA_HOME", self.java_home.as_ref()?.display().to_string()))

@@ -14,8 +14,8 @@
 //! **Invariant:** every process runs under a [`watchdog`] that ends it when this process ends, however that happens,
 //! and all these processes listen only on 127.0.0.1.
 
-mod batches;
 mod class_archive;
+mod drivers;
 mod examples;
 mod install;
 mod lake;
@@ -76,9 +76,7 @@ pub fn build_and_run(arguments: Vec<OsString>) -> ExitCode {
             return Ok(());
         };
         finish_build(build, stop)?;
-        if stop.is_requested() {
-            return Ok(());
-        }
+        stop.check()?;
         let libra = std::env::current_exe()?.with_file_name("libra");
         let mut command = Command::new(&libra);
         let error = command.arg("dev").args(&arguments[1..]).exec();
@@ -101,7 +99,11 @@ fn start(
             return ExitCode::from(2);
         }
     };
-    let result = Stop::on_signals().and_then(|stop| run(&options, &stop, &arguments));
+    let result = Stop::on_signals().and_then(|stop| match run(&options, &stop, &arguments) {
+        // The signal has interrupted a step. A script that only installs must still see the failure.
+        Err(_) if stop.is_requested() && !options.install_only => Ok(()),
+        result => result,
+    });
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -141,9 +143,7 @@ fn run(options: &Options, stop: &Stop) -> Result<()> {
 /// Starts Spark and the coordinators, and waits for their end. `pyspark` is `None` if another Spark is used.
 fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result<()> {
     let plugin = pyspark.as_ref().and_then(spark::build_plugin);
-    if stop.is_requested() {
-        return Ok(());
-    }
+    stop.check()?;
     let libra = std::env::current_exe().context("cannot find out where this program is")?;
     let mut settings = Settings::read(&libra, options)?;
     ensure!(
@@ -172,44 +172,36 @@ fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Re
     if let Some(metastore) = &metastore {
         settings.use_catalog(metastore.catalog());
     }
-    let backend = match pyspark {
+    let mut backend = match pyspark {
         Some(pyspark) if options.isolated || options.elastic => {
             let cluster = Standalone::start(&pyspark, &settings, &mut ports, stop)?;
-            cluster.map(Box::new).map(Backend::Cluster)
+            Backend::Cluster(Box::new(cluster))
         }
         Some(pyspark) => {
             let plugin = plugin.as_deref();
             let spark = Spark::start(&pyspark, plugin, options, &settings, &mut ports, stop)?;
-            spark.map(Box::new).map(Backend::Server)
+            Backend::Server(Box::new(spark))
         }
-        None => options.spark_remote.clone().map(Backend::Remote),
+        None => Backend::Remote(options.spark_remote.clone().unwrap_or_default()),
     };
-    let Some(mut backend) = backend else {
-        return Ok(());
-    };
-    if let Some(metastore) = &mut metastore
-        && !metastore.until_ready(stop)?
-    {
-        return Ok(());
+    if let Some(metastore) = &mut metastore {
+        metastore
+            .server
+            .until_ready(stop, |server| Ok(server.answers()))?;
     }
-    let nodes = Nodes::start(
+    let mut nodes = Nodes::start(
         &libra,
         options,
         &settings,
         &backend.environment(),
         &mut ports,
-    );
-    let served = nodes.and_then(|mut nodes| {
-        let result = examples::prepare(&libra, options, &settings, &mut nodes, &backend, stop)
-            .and_then(|()| watch(&mut nodes, &mut backend, metastore.as_mut(), archive, stop));
-        say("stopping");
-        nodes.stop();
-        result
-    });
-    backend.stop();
-    if let Some(metastore) = metastore {
-        metastore.server.stop();
-    }
+    )?;
+    let served = examples::prepare(&libra, options, &settings, &mut nodes, &backend, stop)
+        .and_then(|()| watch(&mut nodes, &mut backend, metastore.as_mut(), archive, stop));
+    say("stopping");
+    nodes.stop();
+    drop(backend);
+    drop(metastore);
     served?;
     say("Spark and Libra have stopped");
     Ok(())
@@ -283,15 +275,11 @@ pub(crate) enum Backend {
 impl Backend {
     /// Environment variables for the coordinators. The endpoint's token is passed in a variable, because an argument
     /// would be visible in process lists.
-    fn environment(&self) -> Vec<(&'static str, String)> {
+    fn environment(&self) -> drivers::Variables {
         let remote = |remote: String| vec![("LIBRA_SPARK_REMOTE", remote)];
         match self {
-            Self::Server(spark) => {
-                let mut variables = remote(spark.remote());
-                variables.extend(spark.batches.iter().cloned());
-                variables
-            }
-            Self::Cluster(cluster) => cluster.environment(),
+            Self::Server(spark) => [remote(spark.remote()), spark.batches.clone()].concat(),
+            Self::Cluster(cluster) => cluster.variables.clone(),
             Self::Remote(url) => remote(url.clone()),
         }
     }
@@ -301,14 +289,6 @@ impl Backend {
             Self::Server(spark) => spark.server.keep_running(),
             Self::Cluster(cluster) => cluster.keep_running(),
             Self::Remote(_) => Ok(()),
-        }
-    }
-
-    fn stop(self) {
-        match self {
-            Self::Server(spark) => spark.server.stop(),
-            Self::Cluster(cluster) => cluster.stop(),
-            Self::Remote(_) => {}
         }
     }
 }
@@ -332,6 +312,29 @@ impl Stop {
             signal_hook::flag::register(signal, Arc::clone(&requested))?;
         }
         Ok(Self(requested))
+    }
+
+    /// Fails if a stop is requested.
+    pub(crate) fn check(&self) -> Result<()> {
+        ensure!(!self.is_requested(), "interrupted");
+        Ok(())
+    }
+
+    /// Polls until `attempt` returns a value; `None` after the timeout. Fails if a stop is requested first.
+    pub(crate) fn poll<T>(
+        &self,
+        timeout: Duration,
+        mut attempt: impl FnMut() -> Result<Option<T>>,
+    ) -> Result<Option<T>> {
+        let began = Instant::now();
+        loop {
+            let value = attempt()?;
+            if value.is_some() || began.elapsed() > timeout {
+                return Ok(value);
+            }
+            self.check()?;
+            std::thread::park_timeout(POLL_INTERVAL);
+        }
     }
 
     pub(crate) fn is_requested(&self) -> bool {
@@ -362,10 +365,7 @@ fn start_build() -> Result<Child> {
 fn finish_build(mut build: Child, stop: &Stop) -> Result<()> {
     loop {
         if let Some(status) = build.try_wait()? {
-            ensure!(
-                status.success() || stop.is_requested(),
-                "cargo could not build libra"
-            );
+            ensure!(status.success(), "cargo could not build libra");
             return Ok(());
         }
         // Cargo gets Ctrl-C directly from the terminal, but does not get a SIGTERM that is sent to this process.

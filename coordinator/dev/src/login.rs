@@ -3,13 +3,13 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 
 use crate::nodes::Nodes;
 use crate::settings::{Authentication, Settings};
-use crate::{POLL_INTERVAL, Stop, quoted};
+use crate::{Stop, quoted};
 
 /// Name of the file with the token. It is in the data directory of the node that was the cluster's first leader.
 const TOKEN_FILE: &str = "admin-token";
@@ -25,7 +25,7 @@ pub(crate) struct Login {
 }
 
 impl Login {
-    /// Finds the token; `None` if authentication is off or `stop` is requested.
+    /// Finds the token; `None` if authentication is off.
     pub(crate) fn find(settings: &Settings, nodes: &Nodes, stop: &Stop) -> Result<Option<Self>> {
         match settings.authentication {
             Authentication::Off => return Ok(None),
@@ -39,32 +39,24 @@ impl Login {
                 return Ok(Some(Self { token, file: None }));
             }
         }
-        let deadline = Instant::now() + TOKEN_FILE_TIMEOUT;
-        while !stop.is_requested() {
-            let files = nodes
-                .all()
-                .iter()
-                .map(|node| node.data_dir.join(TOKEN_FILE));
-            // After a crash at the first start, an older file with an invalid token may exist on another node.
-            let newest =
-                files.max_by_key(|file| fs::metadata(file).and_then(|it| it.modified()).ok());
-            if let Some(file) = newest
-                && let Ok(token) = fs::read_to_string(&file)
-                && !token.trim().is_empty()
-            {
-                return Ok(Some(Self {
-                    token: token.trim().to_owned(),
-                    file: Some(file),
-                }));
-            }
-            ensure!(
-                Instant::now() < deadline,
-                "the coordinators ask for a token, and none has written {TOKEN_FILE}: set {TOKEN_VARIABLE} to an \
-                 administrator's token"
-            );
-            std::thread::park_timeout(POLL_INTERVAL);
-        }
-        Ok(None)
+        let login = stop.poll(TOKEN_FILE_TIMEOUT, || Ok(Self::from_file(nodes)))?;
+        ensure!(
+            login.is_some(),
+            "the coordinators ask for a token, and none has written {TOKEN_FILE}: set {TOKEN_VARIABLE} to an \
+             administrator's token"
+        );
+        Ok(login)
+    }
+
+    fn from_file(nodes: &Nodes) -> Option<Self> {
+        let files = nodes
+            .all()
+            .iter()
+            .map(|node| node.data_dir.join(TOKEN_FILE));
+        // After a crash at the first start, an older file with an invalid token may exist on another node.
+        let file = files.max_by_key(|file| fs::metadata(file).and_then(|it| it.modified()).ok());
+        let token = fs::read_to_string(file.as_ref()?).ok()?.trim().to_owned();
+        (!token.is_empty()).then_some(Self { token, file })
     }
 
     /// The shell commands for the login, which the user pastes first. If the token is in a file, the commands contain

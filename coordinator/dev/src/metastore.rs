@@ -3,24 +3,20 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 
 use crate::install::Pyspark;
 use crate::options::Options;
 use crate::ports::Ports;
+use crate::say;
 use crate::server::Server;
 use crate::settings::Settings;
-use crate::{POLL_INTERVAL, Stop, say};
 
 const CLASS: &str = "org.apache.hadoop.hive.metastore.HiveMetaStore";
 /// The class of Libra's plug-in that runs [`CLASS`] on 127.0.0.1. The metastore has no setting for its address.
 const LOOPBACK_CLASS: &str = "org.libra.spark.LoopbackMetastore";
 const DEFAULT_PORT: u16 = 9_083;
-/// Timeout for the start, which takes 10 s on an idle machine with two cores.
-const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(crate) struct Metastore {
     pub(crate) server: Server,
@@ -46,7 +42,7 @@ impl Metastore {
         let port = ports.take(DEFAULT_PORT, "the metastore");
         let log = folder.join("metastore.log");
         fs::File::create(&log)?;
-        let mut command = Command::new(pyspark.home.join("bin/spark-class"));
+        let mut command = pyspark.command("spark-class", &folder);
         if let Some(plugin) = plugin {
             let options = std::env::var("JDK_JAVA_OPTIONS").unwrap_or_default();
             let options = format!("{options} --add-opens=java.base/java.net=ALL-UNNAMED");
@@ -65,32 +61,11 @@ impl Metastore {
         for (key, value) in settings_of(&folder, &warehouse) {
             command.arg("--hiveconf").arg(format!("{key}={value}"));
         }
-        command
-            .current_dir(&folder)
-            .env("SPARK_HOME", &pyspark.home)
-            .envs(pyspark.java_variable())
-            .env_remove("SPARK_CONF_DIR");
         Ok(Self {
             server: Server::start("the metastore", command, port, log, &settings.data_dir)?,
             port,
             warehouse,
         })
-    }
-
-    /// Waits until the metastore answers. Returns false if `stop` is requested first.
-    pub(crate) fn until_ready(&mut self, stop: &Stop) -> Result<bool> {
-        let began = Instant::now();
-        while !self.server.answers() {
-            self.server.check()?;
-            if stop.is_requested() {
-                return Ok(false);
-            }
-            if began.elapsed() > START_TIMEOUT {
-                bail!("the metastore does not answer; {}", self.server.log_end());
-            }
-            std::thread::park_timeout(POLL_INTERVAL);
-        }
-        Ok(true)
     }
 
     /// The address of the metastore and the folder of its tables, for [`Settings::use_catalog`].

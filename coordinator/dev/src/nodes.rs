@@ -156,14 +156,10 @@ impl Nodes {
     }
 
     /// Stops all coordinators and waits until they have ended.
-    pub(crate) fn stop(self) {
-        let mut processes: Vec<_> = self
-            .all
-            .into_iter()
-            .filter_map(|node| node.process)
-            .collect();
-        processes.iter_mut().for_each(Watched::request_stop);
-        processes.into_iter().for_each(Watched::stop);
+    pub(crate) fn stop(mut self) {
+        // Dropping alone would stop one after the other.
+        let processes = self.all.iter_mut().filter_map(|node| node.process.as_mut());
+        processes.for_each(Watched::request_stop);
     }
 }
 

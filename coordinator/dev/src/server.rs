@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 
 use crate::watchdog::{self, Watched, describe, tail};
-use crate::{lock_file, say};
+use crate::{Stop, lock_file, say};
 
+/// A start takes 11 s on an idle machine with two cores, and over 60 s on a busy one.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 const STOP_GRACE: Duration = Duration::from_secs(8);
 /// The pause before a server starts again. It doubles each time, up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -19,7 +21,7 @@ const STABLE_AFTER: Duration = Duration::from_secs(60);
 /// Number of lines from the end of the log that a message shows.
 const TAIL_LINES: usize = 25;
 
-/// A server's process, and all that is needed to start it again.
+/// A server's process, and all that is needed to start it again. Dropping it ends the server.
 pub(crate) struct Server {
     /// What messages call the server, such as `the metastore`.
     name: &'static str,
@@ -120,14 +122,23 @@ impl Server {
     }
 
     /// The last lines of the log, for a message.
-    pub(crate) fn log_end(&self) -> String {
+    fn log_end(&self) -> String {
         let lines = tail(&self.log, TAIL_LINES);
         format!("the end of {}:{lines}", self.log.display())
     }
 
-    /// Ends the server and waits until it is gone.
-    pub(crate) fn stop(self) {
-        self.process.stop();
+    /// Waits for the first start. If the server ends or is not ready in time, the error contains the end of its log.
+    pub(crate) fn until_ready(
+        &mut self,
+        stop: &Stop,
+        mut is_ready: impl FnMut(&Self) -> Result<bool>,
+    ) -> Result<()> {
+        let ready = stop.poll(START_TIMEOUT, || {
+            self.check()?;
+            Ok(is_ready(self)?.then_some(()))
+        })?;
+        let (name, seconds) = (self.name, START_TIMEOUT.as_secs());
+        ready.with_context(|| format!("{name} was not ready after {seconds} s; {}", self.log_end()))
     }
 }
 

@@ -5,24 +5,21 @@ use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 
 use crate::install::{Pyspark, cache_folder, remove};
 use crate::options::Options;
 use crate::ports::Ports;
 use crate::server::Server;
 use crate::settings::Settings;
-use crate::{POLL_INTERVAL, Stop, batches, machine, say};
+use crate::{Stop, drivers, machine, say};
 
 const PLUGIN_CLASS: &str = "org.libra.spark.LibraInterceptor";
 const SERVER_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectServer";
 /// Text in the server's log that means that the server accepts requests.
 const STARTED: &str = "Spark Connect server started at";
-/// Timeout for the start, which takes 11 s on an idle machine with two cores, and over 60 s on a busy one.
-const START_TIMEOUT: Duration = Duration::from_secs(300);
 const UI_PORT: u16 = 4_040;
 /// Minimum number of cores for Spark. With fewer, statements would wait for each other's tasks.
 const MIN_CORES: usize = 2;
@@ -34,7 +31,7 @@ pub(crate) struct Spark {
     port: u16,
     ui_port: u16,
     /// Environment variables with which the coordinators can run batches beside the server.
-    pub(crate) batches: Vec<(&'static str, String)>,
+    pub(crate) batches: drivers::Variables,
 }
 
 /// Builds Libra's plug-in for Spark, which protects concurrent users from each other. Spark also runs without the
@@ -57,10 +54,7 @@ pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
 }
 
 impl Spark {
-    /// Starts the server and waits until it takes requests; `None` if `stop` is requested first.
-    ///
-    /// # Errors
-    /// When the server ends, or is not ready in time. The error contains the end of the server's log.
+    /// Starts the server and waits until it takes requests.
     pub(crate) fn start(
         pyspark: &Pyspark,
         plugin: Option<&Path>,
@@ -68,51 +62,31 @@ impl Spark {
         settings: &Settings,
         ports: &mut Ports,
         stop: &Stop,
-    ) -> Result<Option<Self>> {
+    ) -> Result<Self> {
         let began = Instant::now();
         let folder = settings.data_dir.join("spark");
         let (port, ui_port) = choose_ports(&folder, options, ports)?;
         let conf = conf(settings, &folder, port, ui_port, plugin);
         let log = prepare(&folder, &conf)
             .with_context(|| format!("cannot write to {}", folder.display()))?;
-        let mut command = Command::new(pyspark.home.join("bin/spark-submit"));
+        let mut command = pyspark.command("spark-submit", &folder);
         command
             .args(options.has_lake().then_some("--load-spark-defaults"))
             .arg("--properties-file")
             .arg(folder.join("spark.conf"))
-            .args(["--class", SERVER_CLASS, "spark-internal"])
-            .current_dir(&folder)
-            .env("SPARK_HOME", &pyspark.home)
-            .envs(pyspark.java_variable())
-            .env("SPARK_LOCAL_IP", "127.0.0.1")
-            .env("PYSPARK_PYTHON", &pyspark.python);
-        for of_another_spark in ["SPARK_CONF_DIR", "SPARK_REMOTE", "PYSPARK_SUBMIT_ARGS"] {
-            command.env_remove(of_another_spark);
-        }
+            .args(["--class", SERVER_CLASS, "spark-internal"]);
         say("starting Spark Connect");
         let mut spark = Self {
             server: Server::start("Spark", command, port, log, &settings.data_dir)?,
             port,
             ui_port,
-            batches: batches::environment(pyspark, plugin, settings),
+            batches: plugin.map_or_else(Vec::new, |jar| {
+                drivers::local_batches(pyspark, jar, settings)
+            }),
         };
-        while !fs::read(&spark.server.log)
-            .is_ok_and(|log| String::from_utf8_lossy(&log).contains(STARTED))
-        {
-            spark.server.check()?;
-            if stop.is_requested() {
-                spark.server.stop();
-                return Ok(None);
-            }
-            if began.elapsed() > START_TIMEOUT {
-                bail!(
-                    "Spark was not ready after {} s; {}",
-                    START_TIMEOUT.as_secs(),
-                    spark.server.log_end()
-                );
-            }
-            std::thread::park_timeout(POLL_INTERVAL);
-        }
+        spark.server.until_ready(stop, |server| {
+            Ok(String::from_utf8_lossy(&fs::read(&server.log)?).contains(STARTED))
+        })?;
         say(&format!(
             "Spark Connect is ready at {} after {} s",
             spark.remote(),
@@ -122,7 +96,7 @@ impl Spark {
         if master.is_some_and(|master| master.starts_with("local[")) {
             say("in local mode, nothing can end a task that ignores a cancellation");
         }
-        Ok(Some(spark))
+        Ok(spark)
     }
 
     pub(crate) fn remote(&self) -> String {

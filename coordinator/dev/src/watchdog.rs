@@ -8,13 +8,13 @@ use std::path::Path;
 use std::process::{Child, ChildStderr, ChildStdin, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 
 const SCRIPT: &str = include_str!("watchdog.py");
 /// Time that the watchdog may take to end, after the program's grace period.
 const WATCHDOG_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A running program. Dropping it ends the program without waiting.
+/// A running program. Dropping it ends the program, and waits until it is gone.
 pub(crate) struct Watched {
     watchdog: Child,
     /// Closing this pipe asks the watchdog to end the program.
@@ -97,10 +97,7 @@ impl Watched {
             if let Some(status) = self.exit_status()? {
                 return Ok(status);
             }
-            if stop.is_requested() {
-                self.stop();
-                bail!("interrupted");
-            }
+            stop.check()?;
             meanwhile();
             std::thread::park_timeout(crate::POLL_INTERVAL);
         }
@@ -110,9 +107,10 @@ impl Watched {
     pub(crate) fn request_stop(&mut self) {
         self.pipe = None;
     }
+}
 
-    /// Ends the program and waits until it is gone.
-    pub(crate) fn stop(mut self) {
+impl Drop for Watched {
+    fn drop(&mut self) {
         self.request_stop();
         let deadline = Instant::now() + self.grace + WATCHDOG_TIMEOUT;
         // An error means that there is nothing to wait for.
