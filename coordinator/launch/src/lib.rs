@@ -1,7 +1,7 @@
 //! Starts, watches and kills the drivers of Spark servers and of batches, behind one trait: [`Launcher`].
 //!
 //! `local`, `standalone`, `kubernetes` and `yarn` each have all the code for one place where drivers run. A new cluster
-//! manager needs such a file, and a line in [`for_servers`] and [`for_batches`].
+//! manager needs such a file, and a line in `launcher`.
 //!
 //! The callers decide when a driver starts and ends. This crate does not know the registry.
 
@@ -164,23 +164,24 @@ pub trait Launcher: Send + Sync {
 
 /// Returns the launcher of servers for `spark.launch`.
 pub fn for_servers(config: &Config) -> Arc<dyn Launcher> {
-    let launch = &config.spark.launch;
-    let host = Host::new(config, launch, Program::Server);
-    match launch.manager().filter(|_| host.is_cluster_mode()) {
-        Some(Manager::Standalone) => Arc::new(Standalone::new(host)),
-        Some(Manager::Kubernetes) => Arc::new(Kubernetes::new(host)),
-        Some(Manager::Yarn) => Arc::new(SparkSubmit::new(host, &yarn::DIALECT)),
-        Some(Manager::Local | Manager::LocalCluster) | None => Arc::new(Local::new(host)),
-    }
+    launcher(Host::new(config, &config.spark.launch, Program::Server))
 }
 
 /// Returns the launcher of batches. `launch` says where they run.
 pub fn for_batches(config: &Config, launch: &Launch) -> Arc<dyn Launcher> {
-    let host = Host::new(config, launch, Program::Batch);
-    match launch.manager().filter(|_| host.is_cluster_mode()) {
+    launcher(Host::new(config, launch, Program::Batch))
+}
+
+fn launcher(host: Arc<Host>) -> Arc<dyn Launcher> {
+    match host.launch.manager().filter(|_| host.is_cluster_mode()) {
         Some(Manager::Standalone) => Arc::new(Standalone::new(host)),
         Some(Manager::Kubernetes) => Arc::new(Kubernetes::new(host)),
-        _ => Arc::new(Local::new(host)),
+        Some(Manager::Yarn) if host.program == Program::Server => {
+            Arc::new(SparkSubmit::new(host, &yarn::DIALECT))
+        }
+        Some(Manager::Yarn | Manager::Local | Manager::LocalCluster) | None => {
+            Arc::new(Local::new(host))
+        }
     }
 }
 
