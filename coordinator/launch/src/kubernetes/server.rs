@@ -58,7 +58,7 @@ impl Kubernetes {
     pub(super) async fn submit_server(&self, mut driver: Driver) -> Result<String, SubmitError> {
         let spec = &mut driver.spec;
         self.host.release(&spec.id);
-        let label = "spark.kubernetes.driver.label.libra-application";
+        let label = "spark.kubernetes.driver.label.libra-server";
         set(&mut spec.conf, label, &spec.id);
         match self.conf_in_pod(&driver) {
             Ok(conf) => driver.spec.conf = conf,

@@ -214,7 +214,7 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
         "{container}"
     );
     ensure!(
-        pod["metadata"]["labels"]["libra-application"].is_string(),
+        pod["metadata"]["labels"]["libra-server"].is_string(),
         "{pod}"
     );
 
