@@ -3,13 +3,14 @@
 use libra_config::Config;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
-    AddServers, Driver, Incarnation, Mode, NoteSessionState, OpenSession, PlaceSession,
+    AddServers, Driver, Incarnation, Launch, Mode, NoteSessionState, OpenSession, PlaceSession,
     ScaleServerGroup, ServerAction, ServerRecord, ServerState, SessionObject, SessionStateChange,
 };
 use libra_proto::secrets::REDACTED;
 use libra_rest::HttpOptions;
 use libra_service::{FieldChanges, OtherSettings, end_failed_server, put_server, servers_of_file};
 use serde_json::json;
+use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use crate::rest::console::{page, send};
@@ -437,4 +438,38 @@ async fn a_secret_pins_its_server_unless_the_group_has_a_shared_folder() {
         assert_eq!(group["servers"][0]["pinnedBy"][0]["loses"].as_str(), loses);
         node.stop().await;
     }
+}
+
+#[tokio::test]
+async fn only_the_first_driver_with_the_secret_is_admitted_and_counts_as_alive() {
+    let node = node_with("{}").await;
+    let mut server = launch(&node).await;
+    let id = server.id.clone();
+    server.launch = Some(Launch {
+        attempt: 1,
+        secret_hash: Sha256::digest("s3cret").to_vec(),
+        ..Launch::default()
+    });
+    node.propose(put_server(server)).await;
+    let path = format!("/spark/servers/{id}");
+    for (driver, phase, secret, is_wanted, has_reported) in [
+        ("x", "starting", "guess", false, false),
+        ("a", "starting", "s3cret", true, false),
+        ("x", "starting", "s3cret", false, false),
+        ("a", "ready", "s3cret", true, true),
+        ("x", "ended", "guess", false, true),
+    ] {
+        let report = json!({ "driver": driver, "phase": phase }).to_string();
+        let answer = node
+            .client
+            .post_with(&path, &report, &[("libra-secret", secret)])
+            .await;
+        assert_eq!(answer.json["wanted"], is_wanted, "{report}");
+        assert_eq!(
+            node.service.last_server_report(&id).is_some(),
+            has_reported,
+            "{report}"
+        );
+    }
+    node.stop().await;
 }
