@@ -59,7 +59,9 @@ final class HiveInsert {
       filesBefore = targetFiles(conf);
     } catch (AccessControlException | AccessDeniedException unreadable) {
       // Hive can append to a folder that it may not list. A failure then has an unknown outcome.
-      filesBefore = null;
+      if (overwrites) {
+        throw unreadable;
+      }
     }
   }
 
