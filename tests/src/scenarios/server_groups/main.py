@@ -133,8 +133,8 @@ def sit_down(kind, address, user):
     """Opens a session with a view and a secret. PySpark also uploads rows."""
     client = kind(address, user, TOKENS[user])
     client.run(f"CREATE OR REPLACE TEMPORARY VIEW mine AS SELECT '{client.name}' AS name")
-    # The plug-in encrypts both. Spark shows no secret setting to clients, but it substitutes it into their SQL.
-    client.run(f"SET my.secret={client.name}")
+    # The plug-in encrypts both. Spark redacts this setting only while it has this value, and clients can see that.
+    client.run("SET my.word=secret")
     client.run(f"DECLARE OR REPLACE my_password STRING DEFAULT 'of-{client.name}'")
     if kind is PySpark:
         client.spark.conf.set("spark.sql.session.localRelationCacheThreshold", 1000)
@@ -143,7 +143,7 @@ def sit_down(kind, address, user):
 
 
 def check_session(client):
-    name = "if(name = '${my.secret}', name, 'no secret')"
+    name = "if('${my.word}' LIKE '%redacted%', name, 'no secret')"
     found = client.run(f"SELECT concat_ws(' ', {name}, my_password, current_user(), current_timezone()) FROM mine")
     expect(found == f"{client.name} of-{client.name} {client.user} {ZONE}", f"{client.name} has the state {found}")
     if isinstance(client, PySpark):
