@@ -3,7 +3,7 @@
 //! - [`registry`]: the pure state machine, the crate `libra-registry`.
 //! - [`Node`] and [`Handle`]: replicate the registry with Raft. They propose commands, read the registry, and
 //!   subscribe to changes.
-//! - [`Connector`] and [`RaftService`]: connections between nodes. The user of this crate opens and serves them.
+//! - [`Dial`] and [`RaftService`]: connections between nodes. The user of this crate opens and serves them.
 //! - [`store`]: log, vote and snapshots on disk, and the checks of a data directory.
 //!
 //! **Invariant:** when a command is answered, it is durable, and every node applies the same commands in the same
@@ -36,7 +36,7 @@ pub use handle::{Handle, TakenSnapshot};
 pub use libra_registry as registry;
 pub use lock::DirLock;
 pub use metrics::{Formation, Member, Role, Status};
-pub use network::connector::{Connector, Dial, Dialer, InvalidAddress, endpoint};
+pub use network::connector::{Dial, InvalidAddress, endpoint};
 pub use node::Node;
 pub use options::{DiskPolicy, FATAL_EXIT_STATUS, FatalHook, Options, SnapshotPolicy};
 pub use service::{RaftService, Sender, Service};

@@ -12,6 +12,7 @@ use openraft::storage::RaftLogStorage;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use tonic::transport::Endpoint;
 
 use crate::error::{FormError, StartError};
 use crate::failure::{spawn, watch_failure};
@@ -20,7 +21,7 @@ use crate::handle::{Handle, Inner, ReadQueue, Writer, serve_reads, watch_leaders
 use crate::membership;
 use crate::network::client::Network;
 use crate::network::command_stream::CommandStream;
-use crate::network::connector::{Connector, Dialer};
+use crate::network::connector::Dial;
 use crate::network::peers::Peers;
 use crate::options::{Options, SnapshotPolicy};
 use crate::service::{self, RaftService};
@@ -55,15 +56,14 @@ pub struct Node {
 impl Node {
     /// Starts a node that connects to other nodes over TCP. See [`Node::start_with`].
     pub async fn start(options: Options) -> Result<Self, StartError> {
-        let connector = over_tcp(&options);
-        Self::start_with(options, connector).await
+        Self::start_with(options, Arc::new(Endpoint::connect_lazy)).await
     }
 
     /// Starts a node on its data directory. Returns when the store is open and Raft runs.
     ///
     /// Without peers, the first start creates the directory and forms a group of one. With peers, the node forms a
     /// group with them, or joins an existing group, in the background. For this, other nodes must be able to call the
-    /// node's [`Node::service`]. [`Node::formed`] waits until the node is a member. `connector` connects to other
+    /// node's [`Node::service`]. [`Node::formed`] waits until the node is a member. `dial` connects to other
     /// nodes.
     ///
     /// # Errors
@@ -71,10 +71,7 @@ impl Node {
     ///
     /// # Cancel safety
     /// If the future is dropped, the node can be started again.
-    pub async fn start_with(
-        options: Options,
-        connector: Arc<dyn Connector>,
-    ) -> Result<Self, StartError> {
+    pub async fn start_with(options: Options, dial: Dial) -> Result<Self, StartError> {
         options.validate()?;
         let opened = {
             let options = options.clone();
@@ -82,7 +79,7 @@ impl Node {
             tokio::task::spawn_blocking(move || store::open(&options)).await
         };
         let opened = opened.map_err(|panic| raft_error(&options, &panic))?;
-        Self::run(options, connector, opened?).await
+        Self::run(options, dial, opened?).await
     }
 
     /// Starts a node that stores its log on `backend`. All other files are in the node's data directory.
@@ -90,40 +87,39 @@ impl Node {
         options: Options,
         backend: Arc<dyn StorageBackend>,
     ) -> Result<Self, StartError> {
-        let connector = over_tcp(&options);
-        Self::start_on_with(options, backend, connector).await
+        Self::start_on_with(options, backend, Arc::new(Endpoint::connect_lazy)).await
     }
 
-    /// Like [`Node::start_on`], with a `connector` for connections to other nodes.
+    /// Like [`Node::start_on`], with `dial` for connections to other nodes.
     pub async fn start_on_with(
         options: Options,
         backend: Arc<dyn StorageBackend>,
-        connector: Arc<dyn Connector>,
+        dial: Dial,
     ) -> Result<Self, StartError> {
         options.validate()?;
         let opened = store::open_on(&options, backend)?;
-        Self::run(options, connector, opened).await
+        Self::run(options, dial, opened).await
     }
 
     /// Starts Raft on an open store. An `async fn` is compiled in each crate that awaits it. This function returns a
     /// boxed future, so openraft is compiled only here.
     fn run(
         options: Options,
-        connector: Arc<dyn Connector>,
+        dial: Dial,
         opened: (Store, StateMachine),
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Box::pin(Self::start_tasks(options, connector, opened))
+        Box::pin(Self::start_tasks(options, dial, opened))
     }
 
     async fn start_tasks(
         options: Options,
-        connector: Arc<dyn Connector>,
+        dial: Dial,
         (store, state_machine): (Store, StateMachine),
     ) -> Result<Self, StartError> {
         let config = raft_config(&options)?;
         let marker = store.marker.content();
         let had_log = marker.initialised || has_log(&store, &options).await?;
-        let peers = Arc::new(Peers::new(&options, &marker.store_uuid, connector));
+        let peers = Arc::new(Peers::new(&options, &marker.store_uuid, dial));
         let succession = Arc::new(Succession::new(had_log, options.election_max));
         let network = Network::new(Arc::clone(&peers), Arc::clone(&succession));
         let (id, log) = (options.node_id.0, store.log.clone());
@@ -262,10 +258,6 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.stop_tasks();
     }
-}
-
-fn over_tcp(options: &Options) -> Arc<dyn Connector> {
-    Arc::new(Dialer::tcp(options.election_max))
 }
 
 fn raft_error(options: &Options, error: &impl ToString) -> StartError {

@@ -15,7 +15,7 @@ use libra_config::{Address, Config, Port};
 use libra_front::tls::{self, Connections, Tls, UnauthenticatedConnections};
 use libra_launch::Launcher;
 use libra_raft::store::backend::StorageBackend;
-use libra_raft::{Dialer, DirLock, Node, Options, StartError};
+use libra_raft::{DirLock, Node, Options, StartError};
 use libra_service::PortState;
 use libra_storage::Threads;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
@@ -94,14 +94,13 @@ impl Environment {
 
     /// Starts this node's copy of the registry.
     pub(super) async fn start_raft(&self, mut options: Options) -> Result<Node, StartError> {
-        let connector = Dialer::new(options.election_max, Arc::clone(&self.to_nodes));
-        let connector = Arc::new(connector);
+        let dial = Arc::clone(&self.to_nodes);
         options.lock.clone_from(&self.lock);
         match &self.disk {
-            None => Node::start_with(options, connector).await,
+            None => Node::start_with(options, dial).await,
             Some(disk) => {
                 options.simulated_disk = Some(disk.sync_duration);
-                Node::start_on_with(options, Arc::clone(&disk.log), connector).await
+                Node::start_on_with(options, Arc::clone(&disk.log), dial).await
             }
         }
     }

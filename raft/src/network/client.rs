@@ -35,7 +35,6 @@ pub(crate) const BACKOFF: [Duration; 3] = [
 ];
 
 /// Creates the clients with which openraft sends messages to other nodes.
-#[derive(Debug, Clone)]
 pub(crate) struct Network {
     peers: Arc<Peers>,
     succession: Arc<Succession>,
@@ -75,7 +74,6 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 /// A client for one peer and one kind of messages.
-#[derive(Debug)]
 pub(crate) struct Client {
     peers: Arc<Peers>,
     succession: Arc<Succession>,

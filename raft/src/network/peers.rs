@@ -4,7 +4,7 @@
 //! no longer belongs to a member or a configured peer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::time::Duration;
 
 use libra_proto::raft as wire;
 use libra_proto::raft::raft_client::RaftClient;
@@ -12,7 +12,7 @@ use libra_proto::types::NodeId;
 use parking_lot::Mutex;
 use tonic::transport::Channel;
 
-use super::connector::{Connector, InvalidAddress};
+use super::connector::{Dial, InvalidAddress, endpoint};
 use crate::options::Options;
 use crate::type_config::{Peer, StoredMembership};
 
@@ -37,10 +37,11 @@ pub(crate) struct Identity {
     pub(crate) address: String,
 }
 
-#[derive(Debug)]
 pub(crate) struct Peers {
     pub(crate) me: Identity,
-    connector: Arc<dyn Connector>,
+    dial: Dial,
+    /// Channels notice a dead peer soon after this time.
+    timeout: Duration,
     max_message_bytes: usize,
     configured: BTreeSet<String>,
     members: Mutex<BTreeMap<u64, Peer>>,
@@ -57,7 +58,7 @@ pub(crate) enum NoRoute {
 }
 
 impl Peers {
-    pub(crate) fn new(options: &Options, store_uuid: &str, connector: Arc<dyn Connector>) -> Self {
+    pub(crate) fn new(options: &Options, store_uuid: &str, dial: Dial) -> Self {
         Self {
             me: Identity {
                 cluster_name: options.cluster_name.clone(),
@@ -65,7 +66,8 @@ impl Peers {
                 store_uuid: store_uuid.to_owned(),
                 address: options.address().to_owned(),
             },
-            connector,
+            dial,
+            timeout: options.election_max,
             max_message_bytes: options.max_message_bytes(),
             configured: options.peers.values().cloned().collect(),
             members: Mutex::default(),
@@ -123,7 +125,7 @@ impl Peers {
         let channel = match channels.get(&key) {
             Some(channel) => channel.clone(),
             None => {
-                let channel = self.connector.connect(address)?;
+                let channel = (self.dial)(&endpoint(address, self.timeout)?);
                 channels.insert(key, channel.clone());
                 channel
             }
@@ -173,16 +175,16 @@ impl Peers {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::sync::Arc;
 
-    use super::super::connector::Dialer;
+    use tonic::transport::Endpoint;
+
     use super::*;
 
     fn peers() -> Peers {
         let mut options = Options::new("c", NodeId(2), "d");
         options.advertise = "127.0.0.1:2".to_owned();
-        let connector = Arc::new(Dialer::tcp(Duration::from_secs(1)));
-        Peers::new(&options, "store-2", connector)
+        Peers::new(&options, "store-2", Arc::new(Endpoint::connect_lazy))
     }
 
     #[test]

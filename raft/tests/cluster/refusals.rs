@@ -42,8 +42,7 @@ async fn start_unserved(group: &Group, id: u64, own: &str) -> Node {
     options.data_dir = group.dir(70 + id);
     options.peers = peers([1, 3]);
     options.peers.insert(NodeId(id), own.to_owned());
-    let connector = group.net.connector(7, Duration::from_secs(1));
-    Node::start_with(options, connector).await.unwrap()
+    Node::start_with(options, group.net.dial(7)).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,8 +122,8 @@ async fn messages_that_are_not_for_the_node() {
     let group = Group::formed(3).await;
     let leader = group.leader().await;
     let status = group.handle(leader).status();
-    let connector = group.net.connector(9, Duration::from_secs(1));
-    let mut client = RaftClient::new(connector.connect(&address(leader)).unwrap());
+    let endpoint = libra_raft::endpoint(&address(leader), Duration::from_secs(1)).unwrap();
+    let mut client = RaftClient::new(group.net.dial(9)(&endpoint));
     let right = wire::ProposeRequest {
         envelope: Some(wire::Envelope {
             cluster_name: "test".to_owned(),

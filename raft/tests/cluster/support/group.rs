@@ -196,8 +196,7 @@ pub(crate) async fn run(net: &Arc<Net>, options: Options) -> Result<Running, Sta
         options.node_id.0,
         options.peers.get(&options.node_id).cloned(),
     );
-    let connector = net.connector(id, options.election_max);
-    let node = Node::start_with(options, connector).await?;
+    let node = Node::start_with(options, net.dial(id)).await?;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();
     // Small answers must be sent without delay.

@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use libra_raft::{Connector, InvalidAddress, endpoint};
+use libra_raft::Dial;
 use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tonic::transport::{Channel, Uri};
+use tonic::transport::{Endpoint, Uri};
 
 /// How a link fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,28 +58,15 @@ impl Net {
         self.cuts.send_modify(Cuts::clear);
     }
 
-    /// The connector of a node.
-    pub(crate) fn connector(self: &Arc<Self>, from: u64, patience: Duration) -> Arc<dyn Connector> {
-        Arc::new(Dialer {
-            net: Arc::clone(self),
-            from,
-            patience,
+    /// Opens the connections of the node `from`.
+    pub(crate) fn dial(self: &Arc<Self>, from: u64) -> Dial {
+        let net = Arc::clone(self);
+        Arc::new(move |endpoint: &Endpoint| {
+            let net = Arc::clone(&net);
+            let name = endpoint.uri().authority().unwrap().to_string();
+            let connect = move |_uri: Uri| dial(Arc::clone(&net), from, name.clone());
+            endpoint.connect_with_connector_lazy(tower::service_fn(connect))
         })
-    }
-}
-
-struct Dialer {
-    net: Arc<Net>,
-    from: u64,
-    patience: Duration,
-}
-
-impl Connector for Dialer {
-    fn connect(&self, address: &str) -> Result<Channel, InvalidAddress> {
-        let (net, from, name) = (Arc::clone(&self.net), self.from, address.to_owned());
-        let dial = tower::service_fn(move |_uri: Uri| dial(Arc::clone(&net), from, name.clone()));
-        let endpoint = endpoint(address, self.patience)?;
-        Ok(endpoint.connect_with_connector_lazy(dial))
     }
 }
 
