@@ -173,7 +173,7 @@ pub enum FatalError {
     Raft { reason: String },
 }
 
-/// Whether a failed command or change may have taken effect.
+/// Whether a failed command may have taken effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// The command was not applied. Another attempt would be refused too.
@@ -256,17 +256,6 @@ pub enum ChangeError {
     TimedOut { limit: Duration, reason: String },
     #[error("the registry is stopped")]
     Stopped,
-}
-
-impl ChangeError {
-    /// Whether the change may have taken effect.
-    pub fn outcome(&self) -> Outcome {
-        match self {
-            Self::Refused { .. } => Outcome::Rejected,
-            Self::TimedOut { .. } => Outcome::Unknown,
-            Self::Stopped => Outcome::Retryable,
-        }
-    }
 }
 
 /// Why a node is not a member of its Raft group.

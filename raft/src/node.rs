@@ -27,9 +27,7 @@ use crate::options::{Options, SnapshotPolicy};
 use crate::service::{self, RaftService};
 use crate::store::Raft;
 use crate::store::backend::StorageBackend;
-use crate::store::snapshot_dir::SnapshotDir;
-use crate::store::state_machine::{SharedRegistry, StateMachine};
-use crate::store::stats::LogStats;
+use crate::store::state_machine::StateMachine;
 use crate::store::{self, Store};
 use crate::succession::Succession;
 
@@ -157,18 +155,15 @@ impl Node {
             changing: tokio::sync::Mutex::default(),
             raft,
         });
-        let shortener = LogShortener {
-            raft: inner.raft.clone(),
-            shared: Arc::clone(&store.shared),
-            snapshots: Arc::clone(&store.snapshots),
-            stats: Arc::clone(&store.stats),
-            policy: options.snapshot,
-        };
         let former = FormationTask::new(Arc::clone(&inner), &options);
         let configured = options.peers.keys().copied().collect();
         let fatal = &options.on_fatal;
         let tasks = vec![
-            spawn("log-shortener", fatal, shortener.run()),
+            spawn(
+                "log-shortener",
+                fatal,
+                shorten_log(Arc::clone(&inner), options.snapshot),
+            ),
             spawn(
                 "raft-failure",
                 fatal,
@@ -274,7 +269,7 @@ pub(crate) fn raft_config(options: &Options) -> Result<Arc<Config>, StartError> 
         heartbeat_interval: millis(options.heartbeat),
         election_timeout_min: millis(options.election_min),
         election_timeout_max: millis(options.election_max),
-        // [`LogShortener`] requests the snapshots and purges the log, so openraft must do neither.
+        // `shorten_log` requests the snapshots and purges the log, so openraft must do neither.
         snapshot_policy: openraft::SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         // A follower that lacks more entries than this needs a snapshot anyway, because the log no longer has the
@@ -326,51 +321,37 @@ async fn form_group_of_one(
 /// Requests a snapshot when the log has grown by a certain number of entries or bytes. Then deletes log entries up to
 /// the *older* of the two kept snapshots. So if the newest snapshot is damaged, the node can recover from the older
 /// snapshot and the log.
-struct LogShortener {
-    raft: Raft,
-    shared: Arc<SharedRegistry>,
-    snapshots: Arc<SnapshotDir>,
-    stats: Arc<LogStats>,
-    policy: SnapshotPolicy,
-}
-
-impl LogShortener {
-    async fn run(self) {
-        let mut applied = self.shared.watch_applied();
-        let mut newest = self.snapshots.watch_newest();
-        // At the start of the node, the whole log counts as written since the last snapshot.
-        let mut bytes_at_snapshot = 0;
-        let (mut covered, mut newest_bytes) = (*newest.borrow(), self.snapshots.newest_bytes());
-        loop {
-            if covered != *newest.borrow() {
-                (covered, newest_bytes) = (*newest.borrow(), self.snapshots.newest_bytes());
-            }
-            let grown_entries = applied.borrow_and_update().saturating_sub(covered);
-            let appended = self.stats.appended();
-            let grown_bytes = appended.saturating_sub(bytes_at_snapshot);
-            let is_long = grown_entries >= self.policy.entries
-                || (grown_bytes >= self.policy.log_bytes && grown_entries > 0);
-            let is_due = is_long && grown_bytes >= newest_bytes / 2;
-            if is_due {
-                newest.mark_unchanged();
-                if self.raft.trigger().snapshot().await.is_err() {
-                    return;
-                }
-                let built = tokio::time::timeout(SNAPSHOT_RETRY_INTERVAL, newest.changed()).await;
-                if matches!(built, Ok(Ok(()))) {
-                    bytes_at_snapshot = appended;
-                    self.purge().await;
-                }
-            } else if applied.changed().await.is_err() {
+async fn shorten_log(inner: Arc<Inner>, policy: SnapshotPolicy) {
+    let mut applied = inner.shared.watch_applied();
+    let mut newest = inner.snapshots.watch_newest();
+    // At the start of the node, the whole log counts as written since the last snapshot.
+    let mut bytes_at_snapshot = 0;
+    let (mut covered, mut newest_bytes) = (*newest.borrow(), inner.snapshots.newest_bytes());
+    loop {
+        if covered != *newest.borrow() {
+            (covered, newest_bytes) = (*newest.borrow(), inner.snapshots.newest_bytes());
+        }
+        let grown_entries = applied.borrow_and_update().saturating_sub(covered);
+        let appended = inner.stats.appended();
+        let grown_bytes = appended.saturating_sub(bytes_at_snapshot);
+        let is_long = grown_entries >= policy.entries
+            || (grown_bytes >= policy.log_bytes && grown_entries > 0);
+        let is_due = is_long && grown_bytes >= newest_bytes / 2;
+        if is_due {
+            newest.mark_unchanged();
+            if inner.raft.trigger().snapshot().await.is_err() {
                 return;
             }
-        }
-    }
-
-    async fn purge(&self) {
-        if let Some(next) = self.snapshots.purgeable().filter(|next| *next > 0) {
-            // The call only fails if Raft has stopped.
-            let _ = self.raft.trigger().purge_log(next - 1).await;
+            let built = tokio::time::timeout(SNAPSHOT_RETRY_INTERVAL, newest.changed()).await;
+            if matches!(built, Ok(Ok(()))) {
+                bytes_at_snapshot = appended;
+                if let Some(next) = inner.snapshots.purgeable().filter(|next| *next > 0) {
+                    // The call only fails if Raft has stopped.
+                    let _ = inner.raft.trigger().purge_log(next - 1).await;
+                }
+            }
+        } else if applied.changed().await.is_err() {
+            return;
         }
     }
 }

@@ -16,7 +16,6 @@ use libra_proto::raft as wire;
 use libra_proto::raft::raft_server::{Raft as RaftRpc, RaftServer};
 use libra_proto::registry::Command;
 use libra_proto::types::NodeId;
-use openraft::errors::RaftError;
 use openraft::raft::StreamAppendError;
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc};
@@ -25,7 +24,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::error::{ProposeError, ReadError};
 use crate::handle::Inner;
-use crate::network::forward::{Attempt, ChangeResponse};
+use crate::network::forward::Attempt;
 use crate::network::snapshot_receive::{self, SnapshotInfo};
 use crate::network::wire::{
     append_from, appended_to, transfer_from, vote_request_from, vote_response_to,
@@ -71,8 +70,6 @@ pub struct Service {
 const MAX_QUEUED_ANSWERS: usize = 64;
 /// Maximum number of pending command messages on one stream.
 const MAX_PENDING_PROPOSALS: usize = 1024;
-/// How often a request may have been forwarded before. 0 = a forwarded request is not forwarded again.
-const MAX_HOPS: u32 = 0;
 
 pub(crate) fn service(inner: &Arc<Inner>, max_message_bytes: usize) -> RaftService {
     let service = Service {
@@ -113,7 +110,6 @@ impl Service {
         request: wire::ProposeRequest,
     ) -> Result<wire::ProposeResponse, Status> {
         let inner = self.addressed(sender, request.envelope.as_ref())?;
-        check_hops(request.hops)?;
         let deadline = deadline(request.timeout_ms, inner.limit);
         let commands = iter::once(request.command).chain(request.more);
         let commands = commands.map(|bytes| Command::decode(bytes.as_slice()));
@@ -140,15 +136,8 @@ fn malformed(error: impl fmt::Display) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-fn failed<E: std::error::Error>(error: &RaftError<crate::type_config::TypeConfig, E>) -> Status {
+fn unavailable(error: impl fmt::Display) -> Status {
     Status::unavailable(error.to_string())
-}
-
-fn check_hops(hops: u32) -> Result<(), Status> {
-    if hops > MAX_HOPS {
-        return Err(Status::failed_precondition("forwarded too often"));
-    }
-    Ok(())
 }
 
 fn deadline(timeout_ms: u32, limit: Duration) -> Instant {
@@ -195,7 +184,7 @@ async fn take_entries(
                 }
                 Ok(appended_to(&result))
             }
-            Some(Err(fatal)) => Err(Status::unavailable(fatal.to_string())),
+            Some(Err(fatal)) => Err(unavailable(fatal)),
             None => return Ok(()),
         };
         if answers.send(answer).await.is_err() {
@@ -256,7 +245,7 @@ impl RaftRpc for Service {
             }
             Box::pin(inner.raft.vote(converted)).await
         };
-        let answer = answer.map_err(|error| failed(&error))?;
+        let answer = answer.map_err(unavailable)?;
         let out_of_turn = succession.is_out_of_turn();
         Ok(Response::new(vote_response_to(&answer, out_of_turn)))
     }
@@ -293,7 +282,7 @@ impl RaftRpc for Service {
         let refused = match inner.end_vote_lease(converted).await {
             Ok(Ok(())) => String::new(),
             Ok(Err(error)) => error.to_string(),
-            Err(fatal) => return Err(Status::unavailable(fatal.to_string())),
+            Err(fatal) => return Err(unavailable(fatal)),
         };
         Ok(Response::new(wire::TransferLeaderResponse { refused }))
     }
@@ -369,7 +358,6 @@ impl RaftRpc for Service {
         let sender = Sender::of(&request);
         let request = request.into_inner();
         let inner = self.addressed(sender, request.envelope.as_ref())?;
-        check_hops(request.hops)?;
         let unknown = || Status::failed_precondition("no change that is known here");
         let change = request.change.ok_or_else(unknown)?;
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.into());
@@ -388,8 +376,7 @@ impl RaftRpc for Service {
     async fn join(
         &self,
         request: Request<wire::JoinRequest>,
-    ) -> Result<Response<wire::JoinResponse>, Status> {
-        use wire::join_response::Result as Answer;
+    ) -> Result<Response<wire::ChangeMembersResponse>, Status> {
         let sender = Sender::of(&request);
         let request = request.into_inner();
         sender.check(request.node_id)?;
@@ -398,17 +385,8 @@ impl RaftRpc for Service {
         if cluster != Some(inner.peers.me.cluster_name.as_str()) {
             return Err(Status::failed_precondition("a node of another cluster"));
         }
-        let node_id = request.node_id;
-        let answer = match Box::pin(inner.join_here(request)).await {
-            ChangeResponse::Index(_) => Answer::Joined(wire::Joined {
-                voter: inner.has_vote(NodeId(node_id)),
-            }),
-            ChangeResponse::NotLeader(leader) => Answer::NotLeader(leader),
-            ChangeResponse::Refused(reason) => Answer::Refused(reason),
-            ChangeResponse::Later(reason) => Answer::Later(reason),
-        };
-        let result = Some(answer);
-        Ok(Response::new(wire::JoinResponse { result }))
+        let result = Some(Box::pin(inner.join_here(request)).await);
+        Ok(Response::new(wire::ChangeMembersResponse { result }))
     }
 }
 

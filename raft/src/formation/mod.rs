@@ -27,7 +27,7 @@ use self::hello::is_of_group;
 use crate::error::FatalError;
 use crate::handle::Inner;
 use crate::metrics::Formation;
-use crate::network::forward;
+use crate::network::forward::{self, ChangeResponse};
 use crate::options::{FatalHook, Options};
 use crate::store::codec::stored_membership_from_disk;
 use crate::type_config::{Peer, RaftMetrics, StoredMembership};
@@ -140,7 +140,6 @@ impl FormationTask {
     /// `is_empty` says whether this node's log is empty. Returns the result as a text. If this node was refused,
     /// returns the reason as an error.
     async fn join(&self, address: &str, is_empty: bool) -> Result<String, String> {
-        use wire::join_response::Result as Verdict;
         let me = &self.inner.peers.me;
         let request = wire::JoinRequest {
             // Node id 0 and an empty store id mean that any node of this cluster may answer at this address.
@@ -151,10 +150,12 @@ impl FormationTask {
             is_empty,
         };
         match forward::join(&self.inner.peers, address, request, JOIN_TIMEOUT).await {
-            Ok(Verdict::Joined(_)) => Ok("joined, the leader will send the log".to_owned()),
-            Ok(Verdict::NotLeader(_)) => Ok(format!("the node at `{address}` is not the leader")),
-            Ok(Verdict::Refused(reason)) => Err(reason),
-            Ok(Verdict::Later(reason)) | Err(reason) => Ok(reason),
+            Ok(ChangeResponse::Index(_)) => Ok("joined, the leader will send the log".to_owned()),
+            Ok(ChangeResponse::NotLeader(_)) => {
+                Ok(format!("the node at `{address}` is not the leader"))
+            }
+            Ok(ChangeResponse::Refused(reason)) => Err(reason),
+            Ok(ChangeResponse::Later(reason)) | Err(reason) => Ok(reason),
         }
     }
 

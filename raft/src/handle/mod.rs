@@ -213,11 +213,6 @@ impl Handle {
         self.inner.succession.predecessor(up)
     }
 
-    /// The state of this node's membership in its Raft group.
-    pub fn formation(&self) -> watch::Receiver<Formation> {
-        self.inner.formation.subscribe()
-    }
-
     /// The leader, as far as this node knows. This method is cheap: it never waits for a lock or a disk.
     pub fn leader(&self) -> Option<NodeId> {
         self.inner.leader()

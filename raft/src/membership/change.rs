@@ -36,13 +36,6 @@ impl Inner {
         self.raft.metrics().borrow_watched().clone()
     }
 
-    pub(crate) fn has_vote(&self, node_id: NodeId) -> bool {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let mut voters = metrics.membership_config.voter_ids();
-        voters.any(|id| id == node_id.0)
-    }
-
     pub(super) fn not_leading(&self) -> ChangeResponse {
         ChangeResponse::NotLeader(self.leader_to_wire())
     }
@@ -170,7 +163,11 @@ impl Inner {
         if node_id == self.me() {
             return Self::unchanged(&metrics);
         }
-        if !self.has_vote(node_id) {
+        if !metrics
+            .membership_config
+            .voter_ids()
+            .any(|id| id == node_id.0)
+        {
             return ChangeResponse::Refused(format!("node {node_id} has no vote"));
         }
         let asked = self.raft.trigger().transfer_leader(node_id.0).await;

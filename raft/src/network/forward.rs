@@ -62,7 +62,6 @@ pub(crate) async fn propose(
     };
     let request = wire::ProposeRequest {
         envelope: Some(envelope),
-        hops: 0,
         command: command.encode_to_vec(),
         timeout_ms: timeout_ms(deadline),
         more: Vec::new(),
@@ -147,7 +146,6 @@ pub(crate) async fn change_members(
     };
     let request = wire::ChangeMembersRequest {
         envelope: Some(envelope),
-        hops: 0,
         // The leader must answer before this node gives up, so that the leader's reason for a failure arrives.
         timeout_ms: timeout_ms(deadline).saturating_sub(ANSWER_MARGIN_MS),
         change: Some(change),
@@ -197,7 +195,7 @@ pub(crate) async fn join(
     address: &str,
     request: wire::JoinRequest,
     limit: Duration,
-) -> Result<wire::join_response::Result, String> {
+) -> Result<ChangeResponse, String> {
     let mut client = peers
         .at(address, ConnectionKind::Requests)
         .map_err(|error| error.to_string())?;

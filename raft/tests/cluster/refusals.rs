@@ -131,14 +131,12 @@ async fn messages_that_are_not_for_the_node() {
             to_node: leader,
             to_store_uuid: status.store_uuid,
         }),
-        hops: 0,
         command: put_pool(1).encode_to_vec(),
         timeout_ms: 5000,
         more: Vec::new(),
     };
     type Spoil = fn(&mut wire::ProposeRequest);
-    let spoils: [Spoil; 6] = [
-        |request| request.hops = 1,
+    let spoils: [Spoil; 5] = [
         |request| request.envelope = None,
         |request| request.envelope.as_mut().unwrap().cluster_name = "other".to_owned(),
         |request| request.envelope.as_mut().unwrap().to_node += 1,
