@@ -70,7 +70,7 @@ impl EventLog {
             node,
             events,
             session_events,
-            pools: PoolMetrics::new(metrics, service.clone())?,
+            pools: PoolMetrics::new(metrics)?,
             service,
             handle,
         })

@@ -6,9 +6,10 @@
 //! calls), never on input of clients. Reading the metrics waits for nothing but the registry's lock.
 
 mod cluster;
-mod gauges;
 mod installation;
+mod pools;
 mod raft;
+mod scrape;
 mod server_groups;
 mod spark;
 
@@ -18,7 +19,10 @@ use libra_actors::lease::Lease;
 use libra_raft::Handle;
 use libra_service::BackgroundService;
 use prometheus::Registry;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
 
+use scrape::Scrape;
 pub(crate) use spark::SparkMetrics;
 
 /// The parts of a node that have metrics.
@@ -35,20 +39,29 @@ pub(crate) type LeaseSlot = Arc<OnceLock<Lease>>;
 
 /// Registers the metrics of this module, of the calls to Spark and of the results.
 pub(crate) fn register(metrics: &Registry, sources: Sources) -> Result<(), prometheus::Error> {
-    let handle = sources.handle;
-    metrics.register(Box::new(raft::RaftMetrics::new(handle.clone())?))?;
-    let service = sources.service;
-    let data_dir = service.options().config.node.data_dir.clone();
-    metrics.register(Box::new(server_groups::ServerGroupMetrics::new(
-        service.clone(),
-    )?))?;
-    let cluster = cluster::ClusterMetrics::new(handle, service, sources.lease)?;
-    metrics.register(Box::new(cluster))?;
-    metrics.register(Box::new(installation::InstallationMetrics::new(data_dir)?))?;
     #[cfg(target_os = "linux")]
     metrics.register(Box::new(
         prometheus::process_collector::ProcessCollector::for_self(),
     ))?;
     sources.spark.register(metrics)?;
-    sources.results.register(metrics)
+    sources.results.register(metrics)?;
+    metrics.register(Box::new(sources))
+}
+
+impl Collector for Sources {
+    /// The names are known only in a scrape. Prometheus' registry accepts one such collector.
+    fn desc(&self) -> Vec<&Desc> {
+        Vec::new()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        let mut scrape = Scrape::default();
+        raft::collect(&mut scrape, &self.handle);
+        cluster::collect(&mut scrape, &self.service);
+        cluster::collect_lease(&mut scrape, self.lease.get());
+        pools::collect(&mut scrape, &self.service);
+        server_groups::collect(&mut scrape, &self.service);
+        installation::collect(&mut scrape, &self.service.options().config.node.data_dir);
+        scrape.0
+    }
 }

@@ -1,133 +1,94 @@
 //! Metrics of Raft on this node, and of the writes of Raft's log to disk.
 
 use libra_raft::{Handle, Role, Status, SyncTimes};
-use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily, MetricType};
-use prometheus::{Gauge, GaugeVec, IntCounter};
 
-use super::gauges::{Gauges, flag, raise, set};
+use super::scrape::{Scrape, family};
 
-const FSYNC: &str = "libra_raft_fsync_seconds";
-const FSYNC_HELP: &str = "Time to sync the log to disk; one sync can cover many entries";
-
-pub(super) struct RaftMetrics {
-    handle: Handle,
-    gauges: Gauges,
-    fsync: Desc,
-    term: Gauge,
-    leads: Gauge,
-    leader_known: Gauge,
-    leader_changes: IntCounter,
-    last: Gauge,
-    applied: Gauge,
-    durable: Gauge,
-    snapshot: Gauge,
-    purged: Gauge,
-    log_bytes: Gauge,
-    members: GaugeVec,
-    lag: GaugeVec,
-    disk_full: Gauge,
+pub(super) fn collect(scrape: &mut Scrape, handle: &Handle) {
+    let status = handle.status();
+    collect_group(scrape, &status);
+    collect_log(scrape, &status);
+    scrape.0.push(histogram(&handle.sync_times()));
 }
 
-impl RaftMetrics {
-    pub(super) fn new(handle: Handle) -> Result<Self, prometheus::Error> {
-        let mut gauges = Gauges::default();
-        Ok(Self {
-            handle,
-            fsync: Desc::new(
-                FSYNC.to_owned(),
-                FSYNC_HELP.to_owned(),
-                Vec::new(),
-                std::collections::HashMap::new(),
-            )?,
-            term: gauges.one("libra_raft_term", "The newest term that this node knows of")?,
-            leads: gauges.one("libra_raft_is_leader", "1 on the node that leads, else 0")?,
-            leader_known: gauges.one(
-                "libra_raft_leader_known",
-                "1 while this node knows a leader that has a quorum, else 0",
-            )?,
-            leader_changes: gauges.counter(
-                "libra_raft_leader_changes_total",
-                "Leader changes that this node has seen",
-            )?,
-            last: gauges.one("libra_raft_last_log_index", "Index of the last log entry")?,
-            applied: gauges.one(
-                "libra_raft_applied_index",
-                "Index of the last log entry that this node has applied",
-            )?,
-            durable: gauges.one(
-                "libra_raft_durable_index",
-                "Index up to which the log is known to be durable here",
-            )?,
-            snapshot: gauges.one(
-                "libra_raft_snapshot_index",
-                "Index up to which the newest snapshot reaches; 0 without one",
-            )?,
-            purged: gauges.one(
-                "libra_raft_purged_index",
-                "Index up to which the log has been purged",
-            )?,
-            log_bytes: gauges.one("libra_raft_log_bytes", "Bytes of the log entries kept")?,
-            members: gauges.by(
-                &["role"],
+fn collect_group(scrape: &mut Scrape, status: &Status) {
+    scrape
+        .gauge("libra_raft_term", "The newest term that this node knows of")
+        .set(status.term);
+    scrape
+        .gauge("libra_raft_is_leader", "1 on the node that leads, else 0")
+        .set(status.role == Role::Leader);
+    scrape
+        .gauge(
+            "libra_raft_leader_known",
+            "1 while this node knows a leader that has a quorum, else 0",
+        )
+        .set(status.leader.is_some());
+    scrape.counter(
+        "libra_raft_leader_changes_total",
+        "Leader changes that this node has seen",
+        status.leader_changes,
+    );
+    for (role, voter) in [("voter", true), ("learner", false)] {
+        scrape
+            .gauge(
                 "libra_raft_members",
                 "Members of the Raft group, as this node knows it, by role: voter or learner",
-            )?,
-            lag: gauges.by(
-                &["node"],
-                "libra_raft_member_lag_entries",
-                "Log entries that the member is behind the leader; only on the leader",
-            )?,
-            disk_full: gauges.one(
-                "libra_raft_disk_full",
-                "1 while writes are refused because the disk is full, else 0",
-            )?,
-            gauges,
-        })
+            )
+            .label("role", role)
+            .set(status.members.iter().filter(|it| it.voter == voter).count() as u64);
     }
-
-    fn read(&self, status: &Status) {
-        set(&self.term, status.term);
-        flag(&self.leads, status.role == Role::Leader);
-        flag(&self.leader_known, status.leader.is_some());
-        raise(&self.leader_changes, status.leader_changes);
-        set(&self.last, status.last_log_index);
-        set(&self.applied, status.applied_index);
-        set(&self.durable, status.durable_index);
-        set(&self.snapshot, status.snapshot_index);
-        set(&self.purged, status.purged_index);
-        set(&self.log_bytes, status.log_bytes);
-        flag(&self.disk_full, status.disk_full);
-        let voters = status.members.iter().filter(|member| member.voter).count();
-        let learners = status.members.len() - voters;
-        for (role, members) in [("voter", voters), ("learner", learners)] {
-            set(&self.members.with_label_values(&[role]), members as u64);
-        }
-        // Removes members that have left the group. Only a leader knows how far members are behind, so other nodes
-        // show no lag.
-        self.lag.reset();
-        for member in &status.members {
-            if let Some(lag) = member.lag {
-                let node = member.node_id.to_string();
-                set(&self.lag.with_label_values(&[&node]), lag);
-            }
+    for member in &status.members {
+        if let Some(lag) = member.lag {
+            scrape
+                .gauge(
+                    "libra_raft_member_lag_entries",
+                    "Log entries that the member is behind the leader; only on the leader",
+                )
+                .label("node", member.node_id)
+                .set(lag);
         }
     }
 }
 
-impl Collector for RaftMetrics {
-    fn desc(&self) -> Vec<&Desc> {
-        let mut all = self.gauges.desc();
-        all.push(&self.fsync);
-        all
-    }
-
-    fn collect(&self) -> Vec<MetricFamily> {
-        self.read(&self.handle.status());
-        let mut families = self.gauges.collect();
-        families.push(histogram(&self.handle.sync_times()));
-        families
-    }
+fn collect_log(scrape: &mut Scrape, status: &Status) {
+    scrape
+        .gauge("libra_raft_last_log_index", "Index of the last log entry")
+        .set(status.last_log_index);
+    scrape
+        .gauge(
+            "libra_raft_applied_index",
+            "Index of the last log entry that this node has applied",
+        )
+        .set(status.applied_index);
+    scrape
+        .gauge(
+            "libra_raft_durable_index",
+            "Index up to which the log is known to be durable here",
+        )
+        .set(status.durable_index);
+    scrape
+        .gauge(
+            "libra_raft_snapshot_index",
+            "Index up to which the newest snapshot reaches; 0 without one",
+        )
+        .set(status.snapshot_index);
+    scrape
+        .gauge(
+            "libra_raft_purged_index",
+            "Index up to which the log has been purged",
+        )
+        .set(status.purged_index);
+    scrape
+        .gauge("libra_raft_log_bytes", "Bytes of the log entries kept")
+        .set(status.log_bytes);
+    scrape
+        .gauge(
+            "libra_raft_disk_full",
+            "1 while writes are refused because the disk is full, else 0",
+        )
+        .set(status.disk_full);
 }
 
 /// Converts the durations of disk syncs into a Prometheus histogram.
@@ -144,10 +105,11 @@ fn histogram(times: &SyncTimes) -> MetricFamily {
     histogram.set_sample_sum(times.total.as_secs_f64());
     let mut metric = Metric::default();
     metric.set_histogram(histogram);
-    let mut family = MetricFamily::default();
-    family.set_name(FSYNC.to_owned());
-    family.set_help(FSYNC_HELP.to_owned());
-    family.set_field_type(MetricType::HISTOGRAM);
+    let mut family = family(
+        "libra_raft_fsync_seconds",
+        "Time to sync the log to disk; one sync can cover many entries",
+        MetricType::HISTOGRAM,
+    );
     family.set_metric(vec![metric]);
     family
 }

@@ -1,12 +1,10 @@
 //! Metrics of pools, and a log line for each state of a statement.
 //!
-//! Counters and histograms cover the statements of this node's sessions. Gauges cover the whole cluster, and are read
-//! from the registry when Prometheus asks for them.
+//! Counters and histograms cover the statements of this node's sessions. `node_metrics` has the gauges of pools.
 //!
 //! **Invariant:** events from before the start of this process are not counted. The counters of a pool exist until the
 //! pool is deleted.
 
-mod gauges;
 mod lines;
 
 use std::time::Duration;
@@ -14,10 +12,7 @@ use std::time::Duration;
 use libra_proto::events::event::Kind;
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::ErrorClass;
-use libra_service::BackgroundService;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry};
-
-use gauges::PoolGauges;
 
 /// Upper limits of the buckets for queue and run times, in seconds. They go up to two hours, because nightly jobs may
 /// queue for hours.
@@ -41,11 +36,8 @@ pub(crate) struct PoolMetrics {
 }
 
 impl PoolMetrics {
-    /// Creates and registers the metrics, including the gauges, which read the registry.
-    pub(crate) fn new(
-        metrics: &Registry,
-        service: BackgroundService,
-    ) -> Result<Self, prometheus::Error> {
+    /// Creates and registers the metrics.
+    pub(crate) fn new(metrics: &Registry) -> Result<Self, prometheus::Error> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
             let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
             metrics.register(Box::new(counter.clone()))?;
@@ -74,7 +66,6 @@ impl PoolMetrics {
         for outcome in ["hit", "miss", "refused"] {
             let _ = reuse.with_label_values(&[outcome]);
         }
-        metrics.register(Box::new(PoolGauges::new(service)?))?;
         Ok(Self {
             submitted: counter(
                 "libra_pool_submitted_total",

@@ -5,18 +5,8 @@ use libra_proto::registry::PoolRecord;
 use libra_proto::types::{PoolShare, shares};
 use libra_raft::registry::Registry;
 use libra_service::BackgroundService;
-use prometheus::core::{Collector, Desc};
-use prometheus::proto::MetricFamily;
-use prometheus::{IntGaugeVec, Opts};
 
-/// The gauges of all pools.
-pub(super) struct PoolGauges {
-    service: BackgroundService,
-    running: IntGaugeVec,
-    queued: IntGaugeVec,
-    share: IntGaugeVec,
-    waiting_for_core: IntGaugeVec,
-}
+use super::scrape::Scrape;
 
 /// The current values of a pool.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,70 +19,40 @@ struct PoolValues {
     share: Option<u32>,
 }
 
-impl PoolGauges {
-    pub(super) fn new(service: BackgroundService) -> Result<Self, prometheus::Error> {
-        let gauge = |name: &str, help: &str| IntGaugeVec::new(Opts::new(name, help), &["pool"]);
-        Ok(Self {
-            service,
-            waiting_for_core: gauge(
-                "libra_pool_waiting_for_core",
-                "Running statements of the pool whose tasks all wait for cores, whole cluster",
-            )?,
-            running: gauge(
+pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
+    let waiting = service.statements_waiting_for_core();
+    for pool in service.view(read) {
+        let name = &pool.name;
+        scrape
+            .gauge(
                 "libra_pool_running",
                 "Running statements of the pool, whole cluster",
-            )?,
-            queued: gauge(
+            )
+            .label("pool", name)
+            .set(pool.running);
+        scrape
+            .gauge(
                 "libra_pool_queued",
                 "Queued statements of the pool, whole cluster",
-            )?,
-            share: gauge(
-                "libra_pool_share",
-                "Slots of one endpoint that the pool gets when all pools are busy",
-            )?,
-        })
-    }
-}
-
-impl Collector for PoolGauges {
-    fn desc(&self) -> Vec<&Desc> {
-        let gauges = [
-            &self.running,
-            &self.queued,
-            &self.share,
-            &self.waiting_for_core,
-        ];
-        gauges.into_iter().flat_map(Collector::desc).collect()
-    }
-
-    fn collect(&self) -> Vec<MetricFamily> {
-        let gauges = [
-            &self.running,
-            &self.queued,
-            &self.share,
-            &self.waiting_for_core,
-        ];
-        for gauge in gauges {
-            // Removes the values of deleted pools.
-            gauge.reset();
+            )
+            .label("pool", name)
+            .set(pool.queued);
+        scrape
+            .gauge(
+                "libra_pool_waiting_for_core",
+                "Running statements of the pool whose tasks all wait for cores, whole cluster",
+            )
+            .label("pool", name)
+            .set(waiting.get(name).copied().unwrap_or(0));
+        if let Some(share) = pool.share {
+            scrape
+                .gauge(
+                    "libra_pool_share",
+                    "Slots of one endpoint that the pool gets when all pools are busy",
+                )
+                .label("pool", name)
+                .set(share);
         }
-        let waiting = self.service.statements_waiting_for_core();
-        for pool in self.service.view(read) {
-            let set = |gauge: &IntGaugeVec, value: u64| {
-                let value = i64::try_from(value).unwrap_or(i64::MAX);
-                gauge.with_label_values(&[&pool.name]).set(value);
-            };
-            set(&self.running, pool.running);
-            set(&self.queued, pool.queued);
-            set(
-                &self.waiting_for_core,
-                waiting.get(&pool.name).copied().unwrap_or(0),
-            );
-            if let Some(share) = pool.share {
-                set(&self.share, share.into());
-            }
-        }
-        gauges.into_iter().flat_map(Collector::collect).collect()
     }
 }
 
