@@ -46,5 +46,5 @@ pub use replicate::CopyError;
 pub(crate) use replicate::{CopyLength, IncomingCopy, ReceiveError};
 pub use store::cache::file_id;
 pub use store::growth::Segment;
-pub use store::{Disk, Interrupted, Threads};
+pub use store::{Disk, Threads};
 pub use store::{Limits, ReplicaRegistry, ResultStore, StoreOptions, StoredResult};

@@ -4,16 +4,18 @@
 //! **Invariant:** files with other names are never listed and never removed, except for incomplete ones.
 
 use std::fs::{self, DirEntry, File, OpenOptions};
-use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
 use libra_proto::types::BatchId;
-use tempfile::{NamedTempFile, TempPath};
+use tempfile::NamedTempFile;
 
 use super::{BatchFileError, BatchFileKey, StoredBatchFile, hex};
+use crate::store::growth::read_whole;
+use crate::store::names::{ignore_not_found, sync};
 
 const LOGS: &str = "logs";
 const CONTENTS: &str = "contents";
@@ -56,10 +58,6 @@ fn create_folder(folder: &Path) -> io::Result<()> {
     parents.filter(|it| it.is_dir()).try_for_each(sync)
 }
 
-fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
-}
-
 /// See [`super::BatchFiles::append`]. Concurrent calls do no harm, because they all get their bytes from the same
 /// batch's output.
 pub(super) fn append(path: &Path, offset: u64, data: &[u8]) -> Result<u64, BatchFileError> {
@@ -89,32 +87,20 @@ pub(super) fn append(path: &Path, offset: u64, data: &[u8]) -> Result<u64, Batch
 }
 
 pub(super) fn length(path: &Path) -> io::Result<Option<u64>> {
-    match fs::metadata(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        found => Ok(Some(found?.len())),
-    }
+    Ok(ignore_not_found(fs::metadata(path))?.map(|it| it.len()))
 }
 
 pub(super) fn read(path: &Path, from: u64, max: u64) -> io::Result<(Bytes, u64)> {
-    let mut file = match File::open(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok((Bytes::new(), 0)),
-        opened => opened?,
+    let Some(file) = ignore_not_found(File::open(path))? else {
+        return Ok((Bytes::new(), 0));
     };
     let length = file.metadata()?.len();
-    if from >= length {
-        return Ok((Bytes::new(), length));
-    }
-    file.seek(SeekFrom::Start(from))?;
-    let mut data = Vec::new();
-    file.take(max.min(length - from)).read_to_end(&mut data)?;
-    Ok((data.into(), length))
+    let wanted = max.min(length.saturating_sub(from));
+    Ok((read_whole(&file, from, wanted as usize)?.into(), length))
 }
 
 pub(super) fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
+    ignore_not_found(fs::remove_file(path)).map(drop)
 }
 
 /// Lists all files. Also removes incomplete ones that are old.
@@ -143,41 +129,22 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<StoredBatchFile>> {
 }
 
 fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
-    match fs::read_dir(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        listed => listed?.collect(),
-    }
+    ignore_not_found(fs::read_dir(folder))?
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
-/// The content of an upload that is not complete yet. Dropping this value removes the file.
-#[derive(Debug)]
-pub(super) struct Part {
-    file: File,
-    path: TempPath,
+/// Creates the file of an upload that is not complete yet. Dropping it removes the file.
+pub(super) fn create_part(dir: &Path) -> io::Result<NamedTempFile> {
+    let folder = dir.join(CONTENTS);
+    create_folder(&folder)?;
+    tempfile::Builder::new().suffix(PART).tempfile_in(folder)
 }
 
-impl Part {
-    pub(super) fn create(dir: &Path) -> io::Result<Self> {
-        let folder = dir.join(CONTENTS);
-        create_folder(&folder)?;
-        let file = tempfile::Builder::new().suffix(PART).tempfile_in(folder)?;
-        let (file, path) = NamedTempFile::into_parts(file);
-        Ok(Self { file, path })
-    }
-
-    /// The open file.
-    pub(super) fn file(&self) -> io::Result<File> {
-        self.file.try_clone()
-    }
-
-    /// Makes the file durable, and gives it its final name.
-    pub(super) fn finish(self, path: &Path) -> io::Result<()> {
-        self.file.sync_all()?;
-        self.path.persist(path).map_err(|error| error.error)?;
-        path.parent().map_or(Ok(()), sync)
-    }
-}
-
-pub(super) fn write(mut file: &File, data: &[u8]) -> io::Result<()> {
-    file.write_all(data)
+/// Makes the file of an upload durable, and gives it its final name.
+pub(super) fn finish_part(part: NamedTempFile, path: &Path) -> io::Result<()> {
+    part.as_file().sync_all()?;
+    part.persist(path)?;
+    path.parent().map_or(Ok(()), sync)
 }

@@ -12,7 +12,7 @@ mod remote;
 mod tests;
 
 use std::fmt;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -21,11 +21,11 @@ use libra_proto::peer::BatchFileId;
 use libra_proto::peer::batch_file_id::Kind;
 use libra_proto::types::BatchId;
 use sha2::{Digest as _, Sha256};
+use tempfile::NamedTempFile;
 use thiserror::Error;
 
 use crate::peer::PeerError;
 use crate::store::ResultStore;
-use disk::Part;
 
 /// Maximum number of bytes that one call reads.
 pub const MAX_READ_BYTES: u64 = 1 << 20;
@@ -123,7 +123,9 @@ impl BatchFiles {
         data: Bytes,
     ) -> Result<u64, BatchFileError> {
         let path = disk::path(&self.dir, &BatchFileKey::Log(batch));
-        self.write(move || disk::append(&path, offset, &data))
+        self.store
+            .writes()
+            .run(move || disk::append(&path, offset, &data))
             .await?
     }
 
@@ -133,7 +135,11 @@ impl BatchFiles {
     /// When the disk fails.
     pub async fn upload(&self) -> Result<Upload, BatchFileError> {
         let dir = self.dir.clone();
-        let part = self.write(move || Part::create(&dir)).await??;
+        let part = self
+            .store
+            .writes()
+            .run(move || disk::create_part(&dir))
+            .await??;
         Ok(Upload {
             files: self.clone(),
             part,
@@ -148,8 +154,11 @@ impl BatchFiles {
     /// When the disk fails.
     pub async fn length_here(&self, key: &BatchFileKey) -> Result<Option<u64>, BatchFileError> {
         let path = disk::path(&self.dir, key);
-        let reading = self.store.reads().run(move || disk::length(&path)).await;
-        Ok(reading.map_err(io::Error::other)??)
+        Ok(self
+            .store
+            .reads()
+            .run(move || disk::length(&path))
+            .await??)
     }
 
     /// Reads at most `max` bytes of a file on this node. Returns the bytes and the file's length. Returns no bytes at
@@ -165,9 +174,8 @@ impl BatchFiles {
     ) -> Result<(Bytes, u64), BatchFileError> {
         let path = disk::path(&self.dir, key);
         let max = max.min(MAX_READ_BYTES);
-        let reading = self.store.reads();
-        let read = reading.run(move || disk::read(&path, from, max)).await;
-        Ok(read.map_err(io::Error::other)??)
+        let read = move || disk::read(&path, from, max);
+        Ok(self.store.reads().run(read).await??)
     }
 
     /// All files on this node, in no particular order.
@@ -176,8 +184,7 @@ impl BatchFiles {
     /// When the disk fails.
     pub async fn list(&self) -> Result<Vec<StoredBatchFile>, BatchFileError> {
         let dir = self.dir.clone();
-        let listed = self.store.reads().run(move || disk::list(&dir)).await;
-        Ok(listed.map_err(io::Error::other)??)
+        Ok(self.store.reads().run(move || disk::list(&dir)).await??)
     }
 
     /// Removes a file from this node.
@@ -186,15 +193,11 @@ impl BatchFiles {
     /// When the disk fails.
     pub async fn remove(&self, key: &BatchFileKey) -> Result<(), BatchFileError> {
         let path = disk::path(&self.dir, key);
-        Ok(self.write(move || disk::remove(&path)).await??)
-    }
-
-    async fn write<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, BatchFileError> {
-        let written = self.store.writes().run(work).await;
-        Ok(written.map_err(io::Error::other)?)
+        Ok(self
+            .store
+            .writes()
+            .run(move || disk::remove(&path))
+            .await??)
     }
 }
 
@@ -202,7 +205,7 @@ impl BatchFiles {
 #[derive(Debug)]
 pub struct Upload {
     files: BatchFiles,
-    part: Part,
+    part: NamedTempFile,
     hash: Sha256,
     length: u64,
 }
@@ -215,9 +218,11 @@ impl Upload {
     pub async fn write(&mut self, data: Bytes) -> Result<(), BatchFileError> {
         self.hash.update(&data);
         self.length += data.len() as u64;
-        let file = self.part.file()?;
+        let mut file = self.part.as_file().try_clone()?;
         self.files
-            .write(move || disk::write(&file, &data))
+            .store
+            .writes()
+            .run(move || file.write_all(&data))
             .await??;
         Ok(())
     }
@@ -237,7 +242,11 @@ impl Upload {
         } = self;
         let sha256 = hash.finalize().to_vec();
         let path = disk::path(&files.dir, &BatchFileKey::Content(sha256.clone()));
-        files.write(move || part.finish(&path)).await??;
+        files
+            .store
+            .writes()
+            .run(move || disk::finish_part(part, &path))
+            .await??;
         Ok(sha256)
     }
 }

@@ -20,7 +20,7 @@ use thiserror::Error;
 use super::index::{self, IndexWriter};
 use super::sums::Additions;
 use super::{batch_table, load, sums};
-use crate::{Disk, Interrupted, Threads};
+use crate::{Disk, Threads};
 
 /// Maximum number of concurrent reads.
 const MAX_CONCURRENT_READS: usize = 4;
@@ -51,7 +51,7 @@ pub enum HistoryError {
     #[error("the history has format {0}, and this version of Libra reads only format {VERSION}")]
     Format(i64),
     #[error(transparent)]
-    Interrupted(#[from] Interrupted),
+    Interrupted(#[from] std::io::Error),
 }
 
 /// The history of this node. Cheap to clone.

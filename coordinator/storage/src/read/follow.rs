@@ -6,8 +6,6 @@
 //! **Invariant:** the bytes that a reader gets are exactly the first bytes of the sealed result. After another node
 //! has taken over, this is checked with a hash of all earlier records.
 
-use std::io;
-
 use libra_proto::types::JobId;
 use tokio::sync::watch;
 
@@ -104,10 +102,8 @@ impl Following {
                     let is_same = is_same || hash == growth.hash(at)?;
                     is_same.then(|| growth.segment(at)).transpose()
                 };
-                let failed = |cause: String| ReadError::Io { job, cause };
-                let read = self.store.reads().run(read).await;
-                let segment = read.map_err(|error| failed(error.to_string()))?;
-                let segment = segment.map_err(|error: io::Error| failed(error.to_string()))?;
+                let read = self.store.reads().run(read).await.flatten();
+                let segment = read.map_err(|error| ReadError::io(job, error))?;
                 segment.ok_or_else(|| changed(job))?
             }
         };

@@ -5,7 +5,6 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -19,6 +18,7 @@ use super::remote_stream::RemoteStream;
 use super::{ReadError, Source};
 use crate::store::ResultStore;
 use crate::store::disk::Disk;
+use crate::store::growth::read_whole;
 use crate::store::index::Index;
 
 /// Maximum number of bytes in one message.
@@ -73,8 +73,7 @@ impl ResultStore {
             let hash = prefix_hash(&file, wanted.length)?.digest();
             Ok((file, hash))
         };
-        let opened = self.reads().run(open).await;
-        let opened = opened.map_err(|error| ReadError::io(job, error))?;
+        let opened = self.reads().run(open).await.flatten();
         let (file, hash) = opened.map_err(|error| failed(job, &error))?;
         if hash != wanted.hash {
             let length = wanted.length;
@@ -88,15 +87,12 @@ impl ResultStore {
 /// Hashes the first `length` bytes of a file with XXH3-64. Returns the hasher, so that the caller can add more bytes.
 pub fn prefix_hash(file: &File, length: u64) -> io::Result<Xxh3> {
     let mut hash = Xxh3::new();
-    let mut chunk = vec![0; usize::try_from(length.min(CHUNK_BYTES)).unwrap_or(0)];
-    let mut at = 0;
-    while at < length {
-        let max = usize::try_from(length - at).unwrap_or(usize::MAX);
-        let max = max.min(chunk.len());
-        let part = chunk.get_mut(..max).unwrap_or_default();
-        file.read_exact_at(part, at)?;
-        hash.update(part);
-        at += part.len() as u64;
+    for at in (0..length).step_by(CHUNK_BYTES as usize) {
+        hash.update(&read_whole(
+            file,
+            at,
+            CHUNK_BYTES.min(length - at) as usize,
+        )?);
     }
     Ok(hash)
 }
@@ -116,8 +112,7 @@ impl OutgoingFile {
         };
         let source = Arc::clone(&self.source);
         let read = move || source.read(&mut RemoteStream::default(), at, length);
-        let read = self.disk.run(read).await;
-        let read = read.map_err(|error| ReadError::io(job, error))?;
+        let read = self.disk.run(read).await.flatten();
         let bytes = read.map_err(|error| ReadError::io(job, error))?;
         self.at += length as u64;
         Ok(Some(bytes))

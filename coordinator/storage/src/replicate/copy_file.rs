@@ -4,7 +4,7 @@
 //! **Invariant:** bytes are only appended if all earlier bytes are the same as in the owner's file. After a failed
 //! write or sync, the file accepts no more data.
 
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -74,12 +74,9 @@ impl CopyFile {
         epoch: Epoch,
         pages: &Arc<Pages>,
     ) -> Result<Option<Self>, CopyFault> {
-        let file = names::open_or_create(path)?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Ok(None),
-            Err(TryLockError::Error(error)) => return Err(error.into()),
-        }
+        let Some(file) = names::lock(path)? else {
+            return Ok(None);
+        };
         let scanned = scan::scan(&file, job, epoch, drop)?;
         if let Some(Stop::Header(foreign @ BadHeader::Foreign { .. })) = scanned.stop {
             return Err(foreign.into());

@@ -3,7 +3,7 @@
 //! **Invariant:** the file gets its final name only after all bytes have arrived, match the requested hash, and are
 //! durable. Less than 2 MiB are in memory.
 
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -118,15 +118,14 @@ impl ResultStore {
         let path = self.path(JobId(file.job), epoch);
         let header = format::encode_header(JobId(file.job), epoch);
         let begin = move || IncomingFile::begin(&path, header);
-        let mut incoming = self.writes().run(begin).await.map_err(io::Error::other)??;
+        let mut incoming = self.writes().run(begin).await??;
         while let Some(bytes) = self.next(&mut source).await? {
             let append = move || incoming.append(&bytes).map(|()| incoming);
-            let appended = self.writes().run(append).await;
-            incoming = appended.map_err(io::Error::other)??;
+            incoming = self.writes().run(append).await??;
         }
         let path = self.path(JobId(file.job), epoch);
         let finish = move || incoming.finish(&path, file);
-        self.writes().run(finish).await.map_err(io::Error::other)?
+        self.writes().run(finish).await?
     }
 
     async fn next(&self, source: &mut Source) -> Result<Option<Bytes>, CopyError> {
@@ -144,12 +143,7 @@ impl ResultStore {
 impl IncomingFile {
     fn begin(path: &Path, header: Vec<u8>) -> io::Result<Self> {
         let part = names::temporary_path(path);
-        let file = names::open_or_create(&part)?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(io::ErrorKind::ResourceBusy.into()),
-            Err(TryLockError::Error(error)) => return Err(error),
-        }
+        let file = names::lock(&part)?.ok_or(io::ErrorKind::ResourceBusy)?;
         file.set_len(0)?;
         Ok(Self {
             part,

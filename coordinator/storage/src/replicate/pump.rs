@@ -5,7 +5,6 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::peer::{PeerError, Peers, next_within};
 use crate::read::prefix_hash;
 use crate::store::disk::Disk;
+use crate::store::growth::read_whole;
 
 /// Maximum number of bytes in one message.
 const CHUNK_BYTES: u64 = 256 << 10;
@@ -141,15 +141,14 @@ impl Pump {
         let first = next_within(node, limit, &mut responses).await?;
         let there = first.ok_or(Failure::Ended)?;
         let file = Arc::clone(&task.file);
-        let same = move || {
+        let same = move || -> io::Result<_> {
             if there.length > file.metadata()?.len() {
                 return Ok(None);
             }
             let hash = prefix_hash(&file, there.length)?;
             Ok((hash.digest() == there.hash).then_some(hash))
         };
-        let same = task.disk.run(same).await.map_err(io::Error::other)?;
-        let same = same.map_err(|error: io::Error| Failure::Io(error))?;
+        let same = task.disk.run(same).await??;
         let restart = same.is_none() && there.length > 0;
         let sent = if same.is_some() { there.length } else { 0 };
         let hash = same.unwrap_or_else(Xxh3::new);
@@ -209,11 +208,8 @@ impl Pump {
     async fn next(&mut self, goal: Goal) -> Result<AppendCopy, Failure> {
         let length = goal.written.saturating_sub(self.sent).min(CHUNK_BYTES);
         let (file, at) = (Arc::clone(&self.task.file), self.sent);
-        let read = move || {
-            let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
-            file.read_exact_at(&mut bytes, at).map(|()| bytes)
-        };
-        let data = self.task.disk.run(read).await.map_err(io::Error::other)??;
+        let read = move || read_whole(&file, at, length as usize);
+        let data = self.task.disk.run(read).await??;
         let hash = self.hash.digest();
         self.hash.update(&data);
         self.sent += length;

@@ -129,14 +129,13 @@ impl ResultStore {
             }
             Ok(longest)
         });
-        longest.await.map_err(io::Error::other)?
+        longest.await?
     }
 
     /// The epochs of all files of a job on this disk.
     pub(super) async fn epochs(&self, job: JobId) -> io::Result<Vec<Epoch>> {
         let dir = self.dir().to_owned();
-        let epochs = self.reads().run(move || names::epochs(&dir, job)).await;
-        epochs.map_err(io::Error::other)?
+        self.reads().run(move || names::epochs(&dir, job)).await?
     }
 
     /// Whether this node has the whole sealed file.

@@ -2,15 +2,11 @@
 //!
 //! **Invariant:** the number of concurrent calls is limited, even if callers are dropped.
 
+use std::fmt::Display;
+use std::io;
 use std::sync::Arc;
 
-use thiserror::Error;
 use tokio::sync::Semaphore;
-
-/// The operation did not finish: it panicked, or the runtime is stopping.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("the file operation was interrupted: {0}")]
-pub struct Interrupted(String);
 
 /// Runs blocking file operations, and limits how many run at the same time.
 #[derive(Debug, Clone)]
@@ -37,7 +33,7 @@ impl Disk {
         }
     }
 
-    /// Runs a blocking operation.
+    /// Runs a blocking operation. Fails if the operation panics, or the runtime is stopping.
     ///
     /// # Cancel safety
     /// An operation that has started runs to its end, even if the future is dropped. It counts towards the limit until
@@ -45,11 +41,11 @@ impl Disk {
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Interrupted> {
+    ) -> io::Result<T> {
         let permit = Arc::clone(&self.gate)
             .acquire_owned()
             .await
-            .map_err(|error| Interrupted(error.to_string()))?;
+            .map_err(interrupted)?;
         if self.threads == Threads::Callers {
             return Ok(work());
         }
@@ -58,6 +54,10 @@ impl Disk {
             work()
         })
         .await
-        .map_err(|error| Interrupted(error.to_string()))
+        .map_err(interrupted)
     }
+}
+
+fn interrupted(cause: impl Display) -> io::Error {
+    io::Error::other(format!("the file operation was interrupted: {cause}"))
 }

@@ -32,7 +32,7 @@ use libra_proto::registry::{Holder, ResultManifest};
 use libra_proto::types::{Epoch, JobId, NodeId};
 
 use cache::{Cache, CachedFile};
-pub use disk::{Disk, Interrupted, Threads};
+pub use disk::{Disk, Threads};
 use fence::Fence;
 use growth::GrowingResults;
 use libra_config::cluster_settings::EffectiveConfig;
@@ -140,10 +140,7 @@ impl ResultStore {
     pub async fn open_on(options: StoreOptions, threads: Threads) -> io::Result<Self> {
         let writes = Disk::new(MAX_CONCURRENT_WRITES, threads);
         let dir = options.dir.clone();
-        writes
-            .run(move || names::create_root(&dir))
-            .await
-            .map_err(io::Error::other)??;
+        writes.run(move || names::create_root(&dir)).await??;
         Ok(Self {
             inner: Arc::new(Inner {
                 options,
@@ -206,9 +203,9 @@ impl ResultStore {
     /// When the disk fails.
     pub async fn remove_other_epochs(&self, job: JobId, keep: Epoch) -> io::Result<usize> {
         let dir = self.inner.options.dir.clone();
-        let remove = move || names::remove_others(&dir, job, keep);
-        let removed = self.inner.writes.run(remove).await;
-        removed.map_err(io::Error::other)?
+        self.writes()
+            .run(move || names::remove(&dir, job, Some(keep)))
+            .await?
     }
 
     /// Removes all files of a job. Returns the number of removed files. Readers that have a file open can continue.
@@ -219,12 +216,9 @@ impl ResultStore {
         self.inner.cache.forget(job);
         self.inner.fence.forget(job);
         let dir = self.inner.options.dir.clone();
-        let removed = self
-            .inner
-            .writes
-            .run(move || names::remove(&dir, job))
-            .await;
-        removed.map_err(io::Error::other)?
+        self.writes()
+            .run(move || names::remove(&dir, job, None))
+            .await?
     }
 
     /// All files in the store, in no particular order.
@@ -233,8 +227,7 @@ impl ResultStore {
     /// When the disk fails.
     pub async fn list(&self) -> io::Result<Vec<StoredResult>> {
         let dir = self.inner.options.dir.clone();
-        let listed = self.inner.reads.run(move || names::list(&dir)).await;
-        listed.map_err(io::Error::other)?
+        self.reads().run(move || names::list(&dir)).await?
     }
 
     pub(super) fn path(&self, job: JobId, epoch: Epoch) -> PathBuf {

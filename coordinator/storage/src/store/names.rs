@@ -3,7 +3,7 @@
 //!
 //! **Invariant:** files with other names are never listed and never removed.
 
-use std::fs::{self, DirEntry, File, OpenOptions};
+use std::fs::{self, DirEntry, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -80,8 +80,18 @@ fn create(folder: &Path) -> io::Result<()> {
     folder.parent().map_or(Ok(()), sync)
 }
 
-/// Opens a result file for writing. Creates the file and its folder if necessary.
-pub(crate) fn open_or_create(path: &Path) -> io::Result<File> {
+/// Opens a result file for writing, and locks it. Creates the file and its folder if necessary. `None` if another
+/// writer has the lock.
+pub(crate) fn lock(path: &Path) -> io::Result<Option<File>> {
+    let file = open_or_create(path)?;
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+fn open_or_create(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
     match (options.open(path), path.parent()) {
@@ -98,21 +108,13 @@ pub(crate) fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Removes all files of a job. Returns the number of removed files.
-pub(crate) fn remove(dir: &Path, job: JobId) -> io::Result<usize> {
-    let mut removed = 0;
-    for (entry, (owner, _)) in entries(&folder(dir, job))? {
-        if owner == job && ignore_not_found(fs::remove_file(entry.path()))?.is_some() {
-            removed += 1;
-        }
-    }
-    Ok(removed)
-}
-
 /// Removes the files of a job, except for the one of the epoch `keep`. Returns the number of removed files.
-pub(crate) fn remove_others(dir: &Path, job: JobId, keep: Epoch) -> io::Result<usize> {
+pub(crate) fn remove(dir: &Path, job: JobId, keep: Option<Epoch>) -> io::Result<usize> {
     let mut removed = 0;
-    for epoch in epochs(dir, job)?.into_iter().filter(|epoch| *epoch != keep) {
+    for epoch in epochs(dir, job)?
+        .into_iter()
+        .filter(|epoch| Some(*epoch) != keep)
+    {
         if ignore_not_found(fs::remove_file(path(dir, job, epoch)))?.is_some() {
             removed += 1;
         }
@@ -163,7 +165,7 @@ fn entries(folder: &Path) -> io::Result<Vec<(DirEntry, (JobId, Epoch))>> {
     Ok(found)
 }
 
-fn ignore_not_found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+pub(crate) fn ignore_not_found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

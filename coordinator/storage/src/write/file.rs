@@ -6,7 +6,7 @@
 //! **Invariant:** bytes are only appended, and only an incomplete last record is ever removed. After a failed write or
 //! sync, the file accepts no more data.
 
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -75,14 +75,6 @@ impl Target {
     }
 }
 
-/// The outcome of opening a file.
-pub(crate) enum Open {
-    /// The file is open and recovered.
-    Ready(Box<ResultFile>),
-    /// Another writer has the file open.
-    Busy,
-}
-
 pub(crate) struct ResultFile {
     /// The open file. `None` while the result is only in memory.
     file: Option<Arc<File>>,
@@ -110,9 +102,10 @@ pub(crate) struct ResultFile {
 impl ResultFile {
     /// Opens or creates the file, removes an incomplete record at its end, and makes the rest durable. Also syncs the
     /// file's name now, while Spark is working, so that nobody has to wait for that sync at the end of the result.
-    pub(crate) fn open(target: Target) -> Result<Open, StoreError> {
+    /// `None` if another writer has the file open.
+    pub(crate) fn open(target: Target) -> Result<Option<Box<Self>>, StoreError> {
         let Some(file) = lock(&target)? else {
-            return Ok(Open::Busy);
+            return Ok(None);
         };
         let mut contents = Contents::default();
         let visit = |record| contents.note_scanned(record);
@@ -130,7 +123,7 @@ impl ResultFile {
         };
         opened.take_file(file);
         opened.recover(scanned.len)?;
-        Ok(Open::Ready(Box::new(opened)))
+        Ok(Some(Box::new(opened)))
     }
 
     /// Starts a new result in memory, without a file.
@@ -516,14 +509,8 @@ fn write_all(file: &File, parts: &[(u64, Bytes)]) -> io::Result<()> {
     Ok(())
 }
 
-/// Opens or creates the file and locks it. `None` if another writer has the lock.
 fn lock(target: &Target) -> Result<Option<File>, StoreError> {
-    let file = names::open_or_create(&target.path).map_err(|error| target.io(&error))?;
-    match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
-        Err(TryLockError::WouldBlock) => Ok(None),
-        Err(TryLockError::Error(error)) => Err(target.io(&error)),
-    }
+    names::lock(&target.path).map_err(|error| target.io(&error))
 }
 
 fn check_unfinished_write(target: &Target, stop: &Stop, tail: u64) -> Result<(), StoreError> {
@@ -555,7 +542,7 @@ mod tests {
             passes_rest: false,
             pages: Arc::default(),
         };
-        let Open::Ready(mut file) = ResultFile::open(target.clone()).unwrap() else {
+        let Some(mut file) = ResultFile::open(target.clone()).unwrap() else {
             panic!("busy");
         };
         // A read-only file makes all writes fail.

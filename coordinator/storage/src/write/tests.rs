@@ -11,7 +11,7 @@ use libra_proto::registry::Holder;
 use libra_proto::types::{Epoch, JobId};
 use proptest::prelude::*;
 
-use super::file::{Open, ResultFile, Target};
+use super::file::{ResultFile, Target};
 use crate::store::Limits;
 use crate::store::format::HEADER_LEN;
 use crate::testing::{EPOCH, JOB, UNLIMITED};
@@ -31,10 +31,7 @@ fn target(dir: &Path, limits: Limits) -> Target {
 }
 
 fn open(target: &Target) -> Box<ResultFile> {
-    match ResultFile::open(target.clone()).unwrap() {
-        Open::Ready(file) => file,
-        Open::Busy => panic!("busy"),
-    }
+    ResultFile::open(target.clone()).unwrap().expect("busy")
 }
 
 pub(super) fn holder() -> Holder {

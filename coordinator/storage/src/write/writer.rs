@@ -20,11 +20,11 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::contents;
-use super::file::{Open, ResultFile, Target};
+use super::file::{ResultFile, Target};
 use super::tail::Tail;
 use crate::replicate::Copies;
+use crate::store::ResultStore;
 use crate::store::growth::Growth;
-use crate::store::{Interrupted, ResultStore};
 
 /// How long to wait until an earlier writer closes the same file. That writer's last call may still be running.
 const BUSY_WAIT: Duration = Duration::from_secs(5);
@@ -48,7 +48,7 @@ pub(crate) struct Writer {
 
 /// A sync that runs in the background.
 struct Syncing {
-    task: JoinHandle<Result<io::Result<()>, Interrupted>>,
+    task: JoinHandle<io::Result<()>>,
     /// The progress that is durable when the sync has finished.
     progress: StoredProgress,
 }
@@ -142,11 +142,7 @@ impl Writer {
     /// if the result has ended.
     async fn sync_all(&mut self, is_last: bool) -> Result<(), StoreError> {
         let Some(mut copies) = self.copies.take() else {
-            return match &self.file {
-                // Everything is durable already.
-                Some(file) if file.is_synced() => Ok(()),
-                _ => self.with(ResultFile::sync).await,
-            };
+            return self.sync_here().await;
         };
         let file = self.file.as_ref();
         if file.is_none_or(|file| file.written() < file.len()) {
@@ -155,15 +151,16 @@ impl Writer {
         if let Some(file) = &self.file {
             copies.set_written(file.written());
         }
-        let here = async {
-            match &self.file {
-                Some(file) if file.is_synced() => Ok(()),
-                _ => self.with(ResultFile::sync).await,
-            }
-        };
-        let (synced, ()) = tokio::join!(here, copies.wait_until_durable(is_last));
+        let (synced, ()) = tokio::join!(self.sync_here(), copies.wait_until_durable(is_last));
         self.copies = Some(copies);
         self.check_epoch().and(synced)
+    }
+
+    async fn sync_here(&mut self) -> Result<(), StoreError> {
+        match &self.file {
+            Some(file) if file.is_synced() => Ok(()),
+            _ => self.with(ResultFile::sync).await,
+        }
     }
 
     fn return_file(&mut self, file: Box<ResultFile>) {
@@ -186,7 +183,7 @@ impl Writer {
             return;
         };
         let disk = self.store.writes().clone();
-        let task = tokio::spawn(async move { disk.run(move || file.sync_data()).await });
+        let task = tokio::spawn(async move { disk.run(move || file.sync_data()).await.flatten() });
         self.syncing = Some(Syncing { task, progress });
     }
 
@@ -196,11 +193,10 @@ impl Writer {
             return Ok(());
         };
         // Waits for the task by reference, so that the next call still gets the outcome if this future is dropped.
-        let outcome = match (&mut syncing.task).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(interrupted)) => Err(io::Error::other(interrupted)),
-            Err(error) => Err(io::Error::other(error)),
-        };
+        let outcome = (&mut syncing.task)
+            .await
+            .map_err(io::Error::other)
+            .flatten();
         let syncing = self.syncing.take();
         if let Some(file) = &mut self.file {
             file.end_sync(outcome)?;
@@ -276,8 +272,8 @@ async fn open_when_free(
         let disk = store.writes();
         let call = disk.run(move || ResultFile::open(attempt));
         match call.await.map_err(|error| StoreError::io(job, error))?? {
-            Open::Ready(file) => return Ok(file),
-            Open::Busy => tokio::time::sleep(BUSY_POLL).await,
+            Some(file) => return Ok(file),
+            None => tokio::time::sleep(BUSY_POLL).await,
         }
     }
 }
