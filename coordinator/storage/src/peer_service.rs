@@ -206,7 +206,7 @@ impl Peer for PeerService {
         let request = request.into_inner();
         self.peer_identity.check(sender, request.call.as_ref())?;
         let file = request.file.ok_or_else(|| missing("file"))?;
-        let copying = self.results.copy_sealed(file, NodeId(request.holder));
+        let copying = self.results.copy_result(file, NodeId(request.holder));
         let holder = copying.await.map_err(|error| {
             let cause = error.source().map(|source| format!(": {source}"));
             Status::unavailable(format!("{error}{}", cause.unwrap_or_default()))

@@ -41,7 +41,6 @@ use thiserror::Error;
 use super::ipc::IpcError;
 use super::metrics::ReadCounters;
 use super::render::{Cells, Column};
-pub(crate) use super::store::cache::file_id;
 use super::store::disk::Disk;
 use super::store::growth::{Segment, read_whole};
 use super::store::index::Index;

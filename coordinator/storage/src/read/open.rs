@@ -12,6 +12,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use libra_proto::peer::FileId;
 use libra_proto::registry::ResultManifest;
 use libra_proto::spark::DataType;
 use libra_proto::types::{Epoch, JobId};
@@ -20,7 +22,7 @@ use prost::Message;
 use super::{ReadError, ResultReader, Sealed, Source};
 use crate::render;
 use crate::store::ResultStore;
-use crate::store::cache::CachedFile;
+use crate::store::cache::{CachedFile, file_id};
 use crate::store::index::Index;
 use crate::store::scan::{self, Record, Scanned};
 
@@ -41,7 +43,7 @@ impl ResultStore {
         let schema = DataType::decode(manifest.schema.as_slice())
             .map_err(|error| damaged(job, format!("its schema in the manifest: {error}")))?;
         let fields = render::fields(schema);
-        let (source, index) = match self.source(job, manifest).await {
+        let (source, index) = match self.source(file_id(job, manifest), &manifest.inline).await {
             Ok(found) => found,
             Err(here) => self.remote_source(job, manifest, here).await?,
         };
@@ -67,57 +69,47 @@ impl ResultStore {
     }
 
     /// Whether this node has the complete, undamaged file.
-    pub(crate) async fn is_here(&self, job: JobId, manifest: &ResultManifest) -> bool {
-        self.source(job, manifest).await.is_ok()
+    pub(crate) async fn is_here(&self, id: FileId) -> bool {
+        self.source(id, &Bytes::new()).await.is_ok()
     }
 
-    /// Opens this node's file of a result. Also returns the index of the file's batches.
+    /// Opens this node's file of a result. Also returns the index of the file's batches. `inline` has the bytes of a
+    /// result that is stored in its manifest, and is empty for all other results.
     pub(super) async fn source(
         &self,
-        job: JobId,
-        manifest: &ResultManifest,
+        id: FileId,
+        inline: &Bytes,
     ) -> Result<(Source, Arc<Index>), ReadError> {
-        let cached = match self.cached(job, manifest) {
+        let (job, epoch) = (JobId(id.job), Epoch(id.epoch));
+        let cached = match self.cache().get(id) {
             Some(CachedFile {
                 index,
                 whole: Some(bytes),
             }) => return Ok((Source::Memory(bytes), index)),
-            Some(CachedFile { index, whole: None }) => Some(index),
-            None => None,
+            cached => cached.map(|it| it.index),
         };
-        if !manifest.inline.is_empty() {
-            return self.inline_source(job, manifest);
-        }
-        let path = self.path(job, Epoch(manifest.epoch));
-        let wanted = manifest.clone();
-        let opened = self.reads().run(move || open(&path, job, &wanted, cached));
-        let (file, index) = opened.await.map_err(|error| ReadError::io(job, error))??;
+        let (source, index, whole) = if inline.is_empty() {
+            let path = self.path(job, epoch);
+            let opened = self.reads().run(move || open(&path, id, cached));
+            let (file, index) = opened.await.map_err(|error| ReadError::io(job, error))??;
+            (Source::File(file), index, None)
+        } else {
+            check_length(id, inline.len() as u64)?;
+            let index = check(id, |visit| {
+                scan::scan_from(&inline[..], id.length, job, epoch, visit)
+            })?;
+            (
+                Source::Memory(inline.clone()),
+                Arc::new(index),
+                Some(inline.clone()),
+            )
+        };
         let cached = CachedFile {
             index: Arc::clone(&index),
-            whole: None,
+            whole,
         };
-        self.remember(job, manifest, cached);
-        Ok((Source::File(file), index))
-    }
-
-    /// Opens a result that is stored in its manifest instead of a file.
-    fn inline_source(
-        &self,
-        job: JobId,
-        manifest: &ResultManifest,
-    ) -> Result<(Source, Arc<Index>), ReadError> {
-        let (bytes, epoch) = (manifest.inline.clone(), Epoch(manifest.epoch));
-        check_length(job, bytes.len() as u64, manifest)?;
-        let index = check(job, manifest, |visit| {
-            scan::scan_from(&bytes[..], bytes.len() as u64, job, epoch, visit)
-        })?;
-        let index = Arc::new(index);
-        let cached = CachedFile {
-            index: Arc::clone(&index),
-            whole: Some(bytes.clone()),
-        };
-        self.remember(job, manifest, cached);
-        Ok((Source::Memory(bytes), index))
+        self.cache().put(id, cached);
+        Ok((source, index))
     }
 }
 
@@ -127,20 +119,18 @@ fn damaged(job: JobId, cause: String) -> ReadError {
 
 fn open(
     path: &Path,
-    job: JobId,
-    manifest: &ResultManifest,
+    id: FileId,
     cached: Option<Arc<Index>>,
 ) -> Result<(File, Arc<Index>), ReadError> {
+    let job = JobId(id.job);
     let failed = |error: io::Error| failed(job, &error);
     let file = File::open(path).map_err(failed)?;
     let length = file.metadata().map_err(failed)?.len();
-    check_length(job, length, manifest)?;
+    check_length(id, length)?;
     if let Some(index) = cached {
         return Ok((file, index));
     }
-    let index = check(job, manifest, |visit| {
-        scan::scan(&file, job, Epoch(manifest.epoch), visit)
-    })?;
+    let index = check(id, |visit| scan::scan(&file, job, Epoch(id.epoch), visit))?;
     Ok((file, Arc::new(index)))
 }
 
@@ -154,8 +144,8 @@ pub(super) fn failed(job: JobId, error: &io::Error) -> ReadError {
     }
 }
 
-fn check_length(job: JobId, length: u64, manifest: &ResultManifest) -> Result<(), ReadError> {
-    let wanted = manifest.file_length;
+fn check_length(id: FileId, length: u64) -> Result<(), ReadError> {
+    let (job, wanted) = (JobId(id.job), id.length);
     if length != wanted {
         let cause = format!("its length is {length}, the manifest says {wanted}");
         return Err(damaged(job, cause));
@@ -165,17 +155,17 @@ fn check_length(job: JobId, length: u64, manifest: &ResultManifest) -> Result<()
 
 /// Scans a file and compares it with the manifest. Returns the index of the file's batches.
 fn check(
-    job: JobId,
-    manifest: &ResultManifest,
+    id: FileId,
     scan: impl FnOnce(&mut dyn FnMut(Record)) -> io::Result<Scanned>,
 ) -> Result<Index, ReadError> {
+    let job = JobId(id.job);
     let mut index = Index::default();
     let scanned = scan(&mut |record| index.note(&record.head, record.at));
     let scanned = scanned.map_err(|error| failed(job, &error))?;
     if let Some(stop) = &scanned.stop {
         return Err(damaged(job, stop.to_string()));
     }
-    let (hash, wanted) = (scanned.hash.digest(), manifest.file_hash);
+    let (hash, wanted) = (scanned.hash.digest(), id.hash);
     if hash != wanted {
         return Err(damaged(
             job,

@@ -74,7 +74,7 @@ impl ResultStore {
         if !matches!(here, ReadError::NotHere { .. }) {
             tracing::warn!(error = %here, "result read from another node");
         }
-        if let Some(known) = self.cached(job, manifest) {
+        if let Some(known) = self.cache().get(remote.file) {
             return Ok((Source::Remote(remote), known.index));
         }
         let opened = remote.open().await;
@@ -90,7 +90,7 @@ impl ResultStore {
             index: Arc::new(index),
             whole,
         };
-        self.remember(job, manifest, known.clone());
+        self.cache().put(remote.file, known.clone());
         let source = known.whole.map_or(Source::Remote(remote), Source::Memory);
         Ok((source, known.index))
     }

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use libra_proto::peer::{FileId, ReadResultRequest};
-use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -46,13 +45,7 @@ impl ResultStore {
         let (source, index) = if request.prefix {
             (self.prefix(file).await?, Arc::default())
         } else {
-            let wanted = ResultManifest {
-                epoch: file.epoch,
-                file_length: file.length,
-                file_hash: file.hash,
-                ..ResultManifest::default()
-            };
-            self.source(job, &wanted).await?
+            self.source(file, &Bytes::new()).await?
         };
         Ok(OutgoingFile {
             job,

@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use libra_proto::peer::{FileId, ReadResultRequest, ReadResultResponse};
-use libra_proto::registry::{Holder, ResultManifest};
+use libra_proto::registry::Holder;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use thiserror::Error;
 use tonic::Streaming;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::peer::{PeerError, next_within};
-use crate::read::{OutgoingFile, ReadError, file_id, open_timeout};
+use crate::read::{OutgoingFile, ReadError, open_timeout};
 use crate::store::format::{self, HEADER_LEN};
 use crate::store::{ResultStore, names};
 
@@ -69,26 +69,15 @@ impl ResultStore {
     ///
     /// # Cancel safety
     /// May be dropped at any time. Then nothing is stored, and the next call starts from the beginning.
-    pub async fn copy_result(
-        &self,
-        job: JobId,
-        manifest: &ResultManifest,
-        from: NodeId,
-    ) -> Result<Holder, CopyError> {
-        self.copy_sealed(file_id(job, manifest), from).await
-    }
-
-    /// Like [`Self::copy_result`], for a file that is given by its id instead of a manifest.
-    pub(crate) async fn copy_sealed(
+    pub(crate) async fn copy_result(
         &self,
         file: FileId,
         from: NodeId,
     ) -> Result<Holder, CopyError> {
-        if self.is_whole(file).await {
-            return Ok(self.holder());
+        if !self.is_here(file).await {
+            self.fetch(file, Some(from), Epoch(file.epoch), false)
+                .await?;
         }
-        self.fetch(file, Some(from), Epoch(file.epoch), false)
-            .await?;
         Ok(self.holder())
     }
 

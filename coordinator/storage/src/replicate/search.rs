@@ -13,7 +13,6 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use libra_actors::ports::StoreError;
 use libra_proto::peer::FileId;
-use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -136,17 +135,6 @@ impl ResultStore {
     pub(super) async fn epochs(&self, job: JobId) -> io::Result<Vec<Epoch>> {
         let dir = self.dir().to_owned();
         self.reads().run(move || names::epochs(&dir, job)).await?
-    }
-
-    /// Whether this node has the whole sealed file.
-    pub(super) async fn is_whole(&self, file: FileId) -> bool {
-        let manifest = ResultManifest {
-            epoch: file.epoch,
-            file_length: file.length,
-            file_hash: file.hash,
-            ..ResultManifest::default()
-        };
-        self.is_here(JobId(file.job), &manifest).await
     }
 }
 

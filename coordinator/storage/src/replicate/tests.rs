@@ -70,7 +70,7 @@ fn holders(manifest: &ResultManifest) -> Vec<u64> {
 }
 
 fn file_id(manifest: &ResultManifest) -> FileId {
-    crate::read::file_id(JOB, manifest)
+    crate::file_id(JOB, manifest)
 }
 
 /// The bytes of a result file that was written without failures. They do not include the header, which contains the
@@ -336,7 +336,7 @@ async fn an_owner_that_dies_anywhere_is_gone_on_with() {
             let back = TestNode::start_in(&directory, 1, UNLIMITED, left, LONG_TIMEOUT).await;
             let holder = back
                 .store
-                .copy_result(JOB, &manifest, NodeId(2))
+                .copy_result(file_id(&manifest), NodeId(2))
                 .await
                 .unwrap();
             assert_eq!(holder.node_id, 1);
@@ -486,7 +486,7 @@ async fn one_more_node_becomes_a_holder() {
     assert!(
         nodes[2]
             .store
-            .copy_result(JOB, &other, NodeId(2))
+            .copy_result(file_id(&other), NodeId(2))
             .await
             .is_err()
     );

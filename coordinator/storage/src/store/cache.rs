@@ -1,8 +1,8 @@
 //! Caches data about recently used files: their indexes, so that the next page does not read the whole file again, and
 //! the bytes of small files.
 //!
-//! **Invariant:** a file's data is only returned to callers that pass the manifest against which the file was checked.
-//! Cached bytes have been compared with the hash in this manifest.
+//! **Invariant:** a file's data is only returned to callers that pass the id against which the file was checked.
+//! Cached bytes have been compared with the hash in this id.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -43,8 +43,7 @@ pub(crate) struct Cache {
 }
 
 impl Cache {
-    pub(crate) fn get(&self, job: JobId, manifest: &ResultManifest) -> Option<CachedFile> {
-        let key = file_id(job, manifest);
+    pub(crate) fn get(&self, key: FileId) -> Option<CachedFile> {
         let mut entries = self.entries.lock();
         let at = entries.iter().position(|(other, _)| *other == key)?;
         let entry = entries.remove(at)?;
@@ -53,8 +52,7 @@ impl Cache {
         Some(cached)
     }
 
-    pub(crate) fn put(&self, job: JobId, manifest: &ResultManifest, cached: CachedFile) {
-        let key = file_id(job, manifest);
+    pub(crate) fn put(&self, key: FileId, cached: CachedFile) {
         let mut entries = self.entries.lock();
         entries.retain(|(other, _)| *other != key);
         entries.push_front((key, cached));
@@ -70,10 +68,11 @@ impl Cache {
 mod tests {
     use super::*;
 
-    fn manifest(hash: u64) -> ResultManifest {
-        ResultManifest {
-            file_hash: hash,
-            ..ResultManifest::default()
+    fn file(job: u64, hash: u64) -> FileId {
+        FileId {
+            job,
+            hash,
+            ..FileId::default()
         }
     }
 
@@ -81,15 +80,12 @@ mod tests {
     fn keeps_the_latest_and_forgets_by_job() {
         let cache = Cache::default();
         for job in 0..=MAX_FILES as u64 {
-            cache.put(JobId(job), &manifest(1), CachedFile::default());
-            assert!(cache.get(JobId(1), &manifest(1)).is_some() || job < 1);
+            cache.put(file(job, 1), CachedFile::default());
+            assert!(cache.get(file(1, 1)).is_some() || job < 1);
         }
-        assert!(
-            cache.get(JobId(0), &manifest(1)).is_none(),
-            "the oldest went"
-        );
-        assert!(cache.get(JobId(1), &manifest(2)).is_none(), "another file");
+        assert!(cache.get(file(0, 1)).is_none(), "the oldest went");
+        assert!(cache.get(file(1, 2)).is_none(), "another file");
         cache.forget(JobId(1));
-        assert!(cache.get(JobId(1), &manifest(1)).is_none());
+        assert!(cache.get(file(1, 1)).is_none());
     }
 }

@@ -28,10 +28,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use libra_proto::registry::{Holder, ResultManifest};
+use libra_proto::registry::Holder;
 use libra_proto::types::{Epoch, JobId, NodeId};
 
-use cache::{Cache, CachedFile};
+use cache::Cache;
 pub use disk::{Disk, Threads};
 use fence::Fence;
 use growth::GrowingResults;
@@ -266,12 +266,8 @@ impl ResultStore {
         self.inner.peers.get()
     }
 
-    pub(super) fn cached(&self, job: JobId, manifest: &ResultManifest) -> Option<CachedFile> {
-        self.inner.cache.get(job, manifest)
-    }
-
-    pub(super) fn remember(&self, job: JobId, manifest: &ResultManifest, cached: CachedFile) {
-        self.inner.cache.put(job, manifest, cached);
+    pub(super) fn cache(&self) -> &Cache {
+        &self.inner.cache
     }
 
     pub(super) fn holder(&self) -> Holder {

@@ -24,6 +24,7 @@ use super::file::{ResultFile, Target};
 use super::tail::Tail;
 use crate::replicate::Copies;
 use crate::store::ResultStore;
+use crate::store::cache::file_id;
 use crate::store::growth::Growth;
 
 /// How long to wait until an earlier writer closes the same file. That writer's last call may still be running.
@@ -348,7 +349,7 @@ impl ResultWriter for Writer {
             let manifest = file.seal_inline()?;
             let (progress, cached) = (file.progress(), file.cache_entry());
             self.stored = progress;
-            self.store.remember(self.job, &manifest, cached);
+            self.store.cache().put(file_id(self.job, &manifest), cached);
             return Ok(manifest);
         }
         self.create_file().await?;
@@ -364,7 +365,7 @@ impl ResultWriter for Writer {
             let (length, hash) = (manifest.file_length, manifest.file_hash);
             manifest.holders.extend(copies.holders(length, hash));
         }
-        self.store.remember(self.job, &manifest, cached);
+        self.store.cache().put(file_id(self.job, &manifest), cached);
         Ok(manifest)
     }
 }
