@@ -24,7 +24,6 @@ pub mod live;
 mod metrics;
 pub mod peer;
 mod peer_service;
-mod position;
 pub mod read;
 pub mod render;
 pub mod replicate;
@@ -34,16 +33,16 @@ mod write;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use libra_proto::peer::ReadPosition;
 pub use metrics::ResultMetrics;
 pub use peer_service::PeerService;
-pub use position::ReadPosition;
 pub use read::{
     DownloadFormat, GrowingDownload, OutgoingFile, arrow_schema, decode_message, texts,
 };
 pub use read::{LineFormat, MAX_SHEET_ROWS, Page, ReadError, ResultReader};
 pub use render::{Column, RenderOptions};
 pub use replicate::CopyError;
-pub(crate) use replicate::{CopyLength, IncomingCopy, ReceiveError};
+pub(crate) use replicate::{IncomingCopy, ReceiveError};
 pub use store::cache::file_id;
 pub use store::growth::Segment;
 pub use store::{Disk, Threads};

@@ -11,10 +11,10 @@ use futures::{Stream, StreamExt, TryStreamExt as _, stream};
 use libra_proto::peer::peer_server::{Peer, PeerServer};
 use libra_proto::peer::store_result_request::Kind;
 use libra_proto::peer::{
-    CopyFileRequest, CopyFileResponse, CopyResultRequest, CopyResultResponse, FindResultRequest,
-    FindResultResponse, FollowResultRequest, FollowResultResponse, Index, LiveUpdate,
-    ReadFileRequest, ReadFileResponse, ReadHistoryRequest, ReadHistoryResponse, ReadResultRequest,
-    ReadResultResponse, StoreResultRequest, StoreResultResponse, WatchLiveRequest,
+    Call, CopyFileRequest, CopyFileResponse, CopyLength, CopyResultRequest, CopyResultResponse,
+    FindResultRequest, FindResultResponse, FollowResultRequest, FollowResultResponse, Index,
+    LiveUpdate, ReadFileRequest, ReadFileResponse, ReadHistoryRequest, ReadHistoryResponse,
+    ReadResultRequest, ReadResultResponse, StoreResultRequest, WatchLiveRequest,
 };
 use libra_proto::trace;
 use libra_proto::types::{Epoch, JobId, NodeId};
@@ -23,14 +23,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Span;
 
-use crate::files::{BatchFileError, BatchFileKey};
-use crate::history::{History, HistoryError};
+use crate::files::BatchFileKey;
+use crate::history::History;
 use crate::live::LiveStatuses;
 use crate::peer::{PeerIdentity, updates};
-use crate::{
-    CopyLength, IncomingCopy, OutgoingFile, ReadError, ReadPosition, ReceiveError, ResultStore,
-    Segment,
-};
+use crate::{IncomingCopy, OutgoingFile, ReadError, ReceiveError, ResultStore, Segment};
 
 /// Timeout for opening a file for another node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,6 +67,13 @@ impl PeerService {
         PeerServer::new(self)
     }
 
+    /// Checks the sender and the recipient that `call` finds in a request. Returns the request's message.
+    fn accept<T>(&self, request: Request<T>, call: fn(&T) -> &Option<Call>) -> Result<T, Status> {
+        self.peer_identity
+            .check(Sender::of(&request), call(request.get_ref()).as_ref())?;
+        Ok(request.into_inner())
+    }
+
     /// Makes a response from a stream. The stream then also ends when this node stops.
     fn until_closing<T: 'static>(
         &self,
@@ -86,7 +90,7 @@ type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 impl Peer for PeerService {
     type ReadResultStream = ResponseStream<ReadResultResponse>;
     type WatchLiveStream = ResponseStream<LiveUpdate>;
-    type StoreResultStream = ResponseStream<StoreResultResponse>;
+    type StoreResultStream = ResponseStream<CopyLength>;
     type FollowResultStream = ResponseStream<FollowResultResponse>;
     type ReadHistoryStream = ResponseStream<ReadHistoryResponse>;
 
@@ -94,9 +98,7 @@ impl Peer for PeerService {
         &self,
         request: Request<ReadResultRequest>,
     ) -> Result<Response<Self::ReadResultStream>, Status> {
-        let sender = Sender::of(&request);
-        let request = request.into_inner();
-        self.peer_identity.check(sender, request.call.as_ref())?;
+        let request = self.accept(request, |it| &it.call)?;
         let file = request.file.ok_or_else(|| missing("file"))?;
         let opening = self.results.serve(file, &request);
         let serving = tokio::time::timeout(OPEN_TIMEOUT, opening).await;
@@ -116,9 +118,7 @@ impl Peer for PeerService {
         &self,
         request: Request<WatchLiveRequest>,
     ) -> Result<Response<Self::WatchLiveStream>, Status> {
-        let sender = Sender::of(&request);
-        self.peer_identity
-            .check(sender, request.get_ref().call.as_ref())?;
+        self.accept(request, |it| &it.call)?;
         Ok(self.until_closing(updates(self.live.clone())))
     }
 
@@ -150,9 +150,7 @@ impl Peer for PeerService {
         &self,
         request: Request<FindResultRequest>,
     ) -> Result<Response<FindResultResponse>, Status> {
-        let sender = Sender::of(&request);
-        let request = request.into_inner();
-        self.peer_identity.check(sender, request.call.as_ref())?;
+        let request = self.accept(request, |it| &it.call)?;
         let finding = self.results.find(JobId(request.job), Epoch(request.epoch));
         let file = finding.await.map_err(refused_copy)?;
         Ok(Response::new(FindResultResponse { file }))
@@ -162,15 +160,8 @@ impl Peer for PeerService {
         &self,
         request: Request<FollowResultRequest>,
     ) -> Result<Response<Self::FollowResultStream>, Status> {
-        let sender = Sender::of(&request);
-        let request = request.into_inner();
-        self.peer_identity.check(sender, request.call.as_ref())?;
-        let position = ReadPosition {
-            at: request.at,
-            epoch: Epoch(request.epoch),
-            hash: request.hash,
-            passes_rest: request.passes_rest,
-        };
+        let request = self.accept(request, |it| &it.call)?;
+        let position = request.position.ok_or_else(|| missing("position"))?;
         let (results, job) = (self.results.clone(), JobId(request.job));
         let segments = stream::once(async move { results.follow(job, position).await });
         let segments = segments.flat_map(|following| {
@@ -186,12 +177,10 @@ impl Peer for PeerService {
         &self,
         request: Request<ReadHistoryRequest>,
     ) -> Result<Response<Self::ReadHistoryStream>, Status> {
-        let sender = Sender::of(&request);
-        let request = request.into_inner();
-        self.peer_identity.check(sender, request.call.as_ref())?;
-        let missing = self.history.missing(request).await.map_err(history_error)?;
+        let request = self.accept(request, |it| &it.call)?;
+        let missing = self.history.missing(request).await.map_err(unavailable)?;
         let batches = stream::try_unfold(missing, |mut missing| async {
-            let batch = missing.next().await.map_err(history_error)?;
+            let batch = missing.next().await.map_err(unavailable)?;
             let is_end = batch.is_empty();
             Ok::<_, Status>((!is_end).then(|| (stream::iter(batch).map(Ok), missing)))
         });
@@ -202,15 +191,10 @@ impl Peer for PeerService {
         &self,
         request: Request<CopyResultRequest>,
     ) -> Result<Response<CopyResultResponse>, Status> {
-        let sender = Sender::of(&request);
-        let request = request.into_inner();
-        self.peer_identity.check(sender, request.call.as_ref())?;
+        let request = self.accept(request, |it| &it.call)?;
         let file = request.file.ok_or_else(|| missing("file"))?;
         let copying = self.results.copy_result(file, NodeId(request.holder));
-        let holder = copying.await.map_err(|error| {
-            let cause = error.source().map(|source| format!(": {source}"));
-            Status::unavailable(format!("{error}{}", cause.unwrap_or_default()))
-        })?;
+        let holder = copying.await.map_err(unavailable)?;
         let store_uuid = holder.store_uuid;
         Ok(Response::new(CopyResultResponse { store_uuid }))
     }
@@ -219,13 +203,11 @@ impl Peer for PeerService {
         &self,
         request: Request<ReadFileRequest>,
     ) -> Result<Response<ReadFileResponse>, Status> {
-        let sender = Sender::of(&request);
-        let request = request.into_inner();
-        self.peer_identity.check(sender, request.call.as_ref())?;
+        let request = self.accept(request, |it| &it.call)?;
         let key = BatchFileKey::of_message(request.file).ok_or_else(|| missing("file"))?;
         let files = self.results.batch_files();
         let reading = files.read_here(&key, request.from, request.max);
-        let (data, length) = reading.await.map_err(file_error)?;
+        let (data, length) = reading.await.map_err(unavailable)?;
         Ok(Response::new(ReadFileResponse { data, length }))
     }
 
@@ -233,13 +215,11 @@ impl Peer for PeerService {
         &self,
         request: Request<CopyFileRequest>,
     ) -> Result<Response<CopyFileResponse>, Status> {
-        let sender = Sender::of(&request);
-        let request = request.into_inner();
-        self.peer_identity.check(sender, request.call.as_ref())?;
+        let request = self.accept(request, |it| &it.call)?;
         let key = BatchFileKey::of_message(request.file).ok_or_else(|| missing("file"))?;
         let files = self.results.batch_files();
         let fetching = files.fetch(&key, request.length, NodeId(request.holder));
-        fetching.await.map_err(file_error)?;
+        fetching.await.map_err(unavailable)?;
         Ok(Response::new(CopyFileResponse {}))
     }
 }
@@ -266,13 +246,15 @@ fn response_of(segment: Segment) -> FollowResultResponse {
     }
 }
 
-fn file_error(error: BatchFileError) -> Status {
-    let cause = error.source().map(|source| format!(": {source}"));
-    Status::unavailable(format!("{error}{}", cause.unwrap_or_default()))
+fn unavailable(error: impl Error) -> Status {
+    Status::unavailable(with_cause(&error))
 }
 
-fn history_error(error: HistoryError) -> Status {
-    Status::unavailable(error.to_string())
+fn with_cause(error: &impl Error) -> String {
+    match error.source() {
+        Some(cause) => format!("{error}: {cause}"),
+        None => error.to_string(),
+    }
 }
 
 fn missing(what: &str) -> Status {
@@ -296,8 +278,8 @@ fn copy_responses(
     receiving: IncomingCopy,
     copied: CopyLength,
     requests: Streaming<StoreResultRequest>,
-) -> impl Stream<Item = Result<StoreResultResponse, Status>> + Send + 'static {
-    let first = stream::iter([Ok(copy_response(copied))]);
+) -> impl Stream<Item = Result<CopyLength, Status>> + Send + 'static {
+    let first = stream::iter([Ok(copied)]);
     let rest = stream::try_unfold(
         (receiving, requests),
         |(mut receiving, mut requests)| async {
@@ -307,7 +289,7 @@ fn copy_responses(
                 };
                 let taken = receiving.append(append).await.map_err(refused_copy)?;
                 if let Some(copied) = taken {
-                    return Ok(Some((copy_response(copied), (receiving, requests))));
+                    return Ok(Some((copied, (receiving, requests))));
                 }
             }
             Ok(None)
@@ -316,16 +298,8 @@ fn copy_responses(
     first.chain(rest)
 }
 
-fn copy_response(copied: CopyLength) -> StoreResultResponse {
-    StoreResultResponse {
-        length: copied.length,
-        hash: copied.hash,
-    }
-}
-
 fn refused_copy(error: ReceiveError) -> Status {
-    let cause = error.source().map(|source| format!(": {source}"));
-    let message = format!("{error}{}", cause.unwrap_or_default());
+    let message = with_cause(&error);
     match error {
         ReceiveError::Superseded { .. } => Status::aborted(message),
         ReceiveError::Fault { .. } => Status::failed_precondition(message),

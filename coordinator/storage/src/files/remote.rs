@@ -7,7 +7,6 @@ use libra_proto::registry::Holder;
 use libra_proto::types::NodeId;
 
 use super::{BatchFileError, BatchFileKey, BatchFiles, MAX_READ_BYTES};
-use crate::peer::Peers;
 
 /// The lowest expected speed at which a node copies, in bytes per second. Timeouts are calculated with this speed.
 const MIN_COPIED_BYTES_PER_SECOND: u64 = 4 << 20;
@@ -35,7 +34,7 @@ impl BatchFiles {
         let is_holder = holders.iter().any(|it| it.node_id == this_node.0);
         let mut has_answer = length > 0 || is_holder;
         let mut failed = None;
-        for node in other_holders(peers, holders) {
+        for node in peers.other_holders(holders) {
             match peers
                 .read_file(node, key.to_message(), from, MAX_READ_BYTES)
                 .await
@@ -77,7 +76,7 @@ impl BatchFiles {
         let Some(peers) = self.store.peers() else {
             return lengths;
         };
-        for node in other_holders(peers, holders) {
+        for node in peers.other_holders(holders) {
             if let Ok(response) = peers.read_file(node, key.to_message(), 0, 0).await {
                 lengths.push((node, response.length));
             }
@@ -95,7 +94,7 @@ impl BatchFiles {
         };
         let this_node = peers.this_node();
         let mut has_answer = holders.iter().any(|it| it.node_id == this_node.0);
-        for node in other_holders(peers, holders) {
+        for node in peers.other_holders(holders) {
             match peers.read_file(node, key.to_message(), 0, 0).await {
                 Ok(response) if response.length == 0 => has_answer = true,
                 Ok(_) | Err(_) => return false,
@@ -226,19 +225,4 @@ impl BatchFiles {
         let data = Some(response.data).filter(|data| !data.is_empty());
         data.ok_or_else(nowhere)
     }
-}
-
-/// The other nodes that should have the file. Nodes that are down come last, because a request to such a node can take
-/// until its timeout.
-fn other_holders(peers: &Peers, holders: &[Holder]) -> Vec<NodeId> {
-    let up = peers.others();
-    let is_down = |holder: &NodeId| up.iter().all(|node| node.node_id != *holder);
-    let all = holders.iter().filter(|holder| {
-        let known = peers.node(NodeId(holder.node_id));
-        known.is_some_and(|known| known.store_uuid == holder.store_uuid)
-    });
-    let all = all.map(|holder| NodeId(holder.node_id));
-    let mut others: Vec<_> = all.filter(|node| *node != peers.this_node()).collect();
-    others.sort_by_key(is_down);
-    others
 }

@@ -5,28 +5,7 @@
 use libra_proto::peer::Call;
 use libra_proto::types::NodeId;
 use libra_raft::Sender;
-use thiserror::Error;
 use tonic::Status;
-
-/// A call that is not for this node.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum WrongCall {
-    /// The call does not name its caller and its recipient.
-    #[error("the call does not name the node that it is for")]
-    Unidentified,
-    /// The caller belongs to another cluster.
-    #[error("this node is in cluster `{ours}`, the caller in `{theirs}`")]
-    Cluster { ours: String, theirs: String },
-    /// The call is for another node, which probably had this address before.
-    #[error("this is node {ours}, but the call is for node {recipient}")]
-    Node { ours: NodeId, recipient: NodeId },
-}
-
-impl From<WrongCall> for Status {
-    fn from(wrong: WrongCall) -> Self {
-        Self::failed_precondition(wrong.to_string())
-    }
-}
 
 /// Identifies this node in calls to other nodes, and checks the calls that other nodes send.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,24 +30,27 @@ impl PeerIdentity {
     /// # Errors
     /// When the call is not for this node, or when the caller's certificate belongs to another node.
     pub fn check(&self, sender: Sender, call: Option<&Call>) -> Result<NodeId, Status> {
-        let caller = self.check_recipient(call)?;
+        let caller = self
+            .check_recipient(call)
+            .map_err(Status::failed_precondition)?;
         sender.check(caller.0)?;
         Ok(caller)
     }
 
-    fn check_recipient(&self, call: Option<&Call>) -> Result<NodeId, WrongCall> {
-        let call = call.ok_or(WrongCall::Unidentified)?;
+    fn check_recipient(&self, call: Option<&Call>) -> Result<NodeId, String> {
+        let call = call.ok_or("the call does not name the node that it is for")?;
         if call.cluster_name != self.cluster_name {
-            return Err(WrongCall::Cluster {
-                ours: self.cluster_name.clone(),
-                theirs: call.cluster_name.clone(),
-            });
+            return Err(format!(
+                "this node is in cluster `{}`, the caller in `{}`",
+                self.cluster_name, call.cluster_name
+            ));
         }
         if call.to_node != self.node_id.0 {
-            return Err(WrongCall::Node {
-                ours: self.node_id,
-                recipient: NodeId(call.to_node),
-            });
+            // The other node probably had this address before.
+            return Err(format!(
+                "this is node {}, but the call is for node {}",
+                self.node_id, call.to_node
+            ));
         }
         Ok(NodeId(call.from_node))
     }
@@ -90,8 +72,7 @@ mod tests {
         let me = peer_identity("main", 2);
         let from = |cluster, to| peer_identity(cluster, 1).call(NodeId(to));
         assert_eq!(me.check_recipient(from("main", 2).as_ref()), Ok(NodeId(1)));
-        let refused =
-            |call: Option<Call>| me.check_recipient(call.as_ref()).unwrap_err().to_string();
+        let refused = |call: Option<Call>| me.check_recipient(call.as_ref()).unwrap_err();
         assert_eq!(
             refused(from("other", 2)),
             "this node is in cluster `main`, the caller in `other`"
@@ -100,6 +81,9 @@ mod tests {
             refused(from("main", 3)),
             "this is node 2, but the call is for node 3"
         );
-        assert_eq!(me.check_recipient(None), Err(WrongCall::Unidentified));
+        assert_eq!(
+            refused(None),
+            "the call does not name the node that it is for"
+        );
     }
 }

@@ -8,13 +8,15 @@ use std::fmt::{self, Debug, Formatter};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use libra_proto::peer::peer_client::PeerClient;
 use libra_proto::peer::{
-    BatchFileId, CopyFileRequest, CopyResultRequest, FileId, FindResultRequest,
+    BatchFileId, CopyFileRequest, CopyLength, CopyResultRequest, FileId, FindResultRequest,
     FollowResultRequest, FollowResultResponse, LiveUpdate, ReadFileRequest, ReadFileResponse,
-    ReadHistoryRequest, ReadHistoryResponse, ReadResultRequest, ReadResultResponse,
-    StoreResultRequest, StoreResultResponse, WatchLiveRequest,
+    ReadHistoryRequest, ReadHistoryResponse, ReadPosition, ReadResultRequest, ReadResultResponse,
+    StoreResultRequest, WatchLiveRequest,
 };
+use libra_proto::registry::Holder;
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{Epoch, JobId, NodeId};
 use libra_raft::Dial;
@@ -24,7 +26,6 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PeerIdentity;
 use super::{PeerDirectory, PeerError, PeerNode};
-use crate::position::ReadPosition;
 
 /// Flow-control window of one stream, in bytes. If this node reads slowly, the other node stops sending. So a stream
 /// needs less than 2 MiB of memory here, for the window and the current message.
@@ -114,6 +115,19 @@ impl Peers {
         let mut nodes = self.inner.directory.nodes();
         nodes.retain(|node| node.node_id != self.this_node());
         nodes
+    }
+
+    /// The other nodes among the holders of a file that still have the same data folder. Nodes that are down come last,
+    /// because a request to such a node can take until its timeout.
+    pub(crate) fn other_holders(&self, holders: &[Holder]) -> Vec<NodeId> {
+        let known = holders.iter().filter_map(|holder| {
+            let node = self.node(NodeId(holder.node_id))?;
+            (node.store_uuid == holder.store_uuid).then_some(node.node_id)
+        });
+        let mut others: Vec<_> = known.filter(|node| *node != self.this_node()).collect();
+        let up = self.others();
+        others.sort_by_key(|holder| up.iter().all(|node| node.node_id != *holder));
+        others
     }
 
     /// Finds a node by its id. `None` = the node is not known.
@@ -213,7 +227,7 @@ impl Peers {
         limit: Duration,
         trace_parent: Option<&TraceContext>,
         requests: impl futures::Stream<Item = StoreResultRequest> + Send + 'static,
-    ) -> Result<Streaming<StoreResultResponse>, PeerError> {
+    ) -> Result<Streaming<CopyLength>, PeerError> {
         let mut client = self.rows(node)?;
         let mut requests = Request::new(requests);
         if let Some(parent) = trace_parent {
@@ -252,10 +266,7 @@ impl Peers {
         let request = FollowResultRequest {
             call: self.peer_identity().call(node),
             job: job.0,
-            at: position.at,
-            epoch: position.epoch.0,
-            hash: position.hash,
-            passes_rest: position.passes_rest,
+            position: Some(position),
         };
         let mut client = self.rows(node)?.max_decoding_message_size(usize::MAX);
         let following = client.follow_result(request).await;
@@ -363,9 +374,5 @@ pub(crate) async fn next_within<T>(
     limit: Duration,
     stream: &mut Streaming<T>,
 ) -> Result<Option<T>, PeerError> {
-    match tokio::time::timeout(limit, stream.message()).await {
-        Ok(Ok(message)) => Ok(message),
-        Ok(Err(status)) => Err(PeerError::failed(node, status)),
-        Err(_) => Err(PeerError::TimedOut { node, limit }),
-    }
+    within(node, limit, stream.message().map_ok(Response::new)).await
 }

@@ -19,7 +19,7 @@ mod tests;
 
 use libra_proto::types::NodeId;
 
-pub use calls::{PeerIdentity, WrongCall};
+pub use calls::PeerIdentity;
 pub(crate) use channels::next_within;
 pub use channels::{PeerOptions, Peers, configure_server};
 pub use contacts::{Contacts, Silence};

@@ -6,11 +6,11 @@
 //! **Invariant:** the bytes that a reader gets are exactly the first bytes of the sealed result. After another node
 //! has taken over, this is checked with a hash of all earlier records.
 
+use libra_proto::peer::ReadPosition;
 use libra_proto::types::JobId;
 use tokio::sync::watch;
 
 use super::ReadError;
-use crate::position::ReadPosition;
 use crate::store::ResultStore;
 use crate::store::growth::{Growth, Segment};
 use crate::store::reader::Claim;
@@ -94,7 +94,7 @@ impl Following {
         if growth.end <= at {
             return Ok(None);
         }
-        let is_same = self.position.epoch.0 == growth.epoch;
+        let is_same = self.position.epoch == growth.epoch;
         let segment = match growth.newest_piece(at).filter(|_| is_same) {
             Some(segment) => segment,
             None => {
@@ -108,7 +108,7 @@ impl Following {
             }
         };
         self.position.at += segment.byte_len();
-        self.position.epoch = segment.epoch;
+        self.position.epoch = segment.epoch.0;
         Ok(Some(segment))
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use libra_proto::peer::ReadPosition;
 use libra_proto::spark::DataType;
 use libra_proto::types::{Epoch, JobId};
 use prost::Message as _;
@@ -17,7 +18,6 @@ use super::follow::changed;
 use super::remote_stream::RemoteStream;
 use super::{LineFormat, ReadError, ResultReader, Sealed, Source, arrow, lines};
 
-use crate::position::ReadPosition;
 use crate::render;
 use crate::store::ResultStore;
 use crate::store::format::HEADER_LEN;
@@ -63,7 +63,7 @@ impl GrowingDownload {
     pub fn position(&self) -> ReadPosition {
         ReadPosition {
             at: self.at,
-            epoch: self.epoch,
+            epoch: self.epoch.0,
             hash: self.hash.digest(),
             passes_rest: false,
         }

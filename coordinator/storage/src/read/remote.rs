@@ -98,19 +98,7 @@ impl ResultStore {
 
 /// Finds the other nodes that have the result. `None` if there are none.
 fn remote(peers: &Peers, job: JobId, manifest: &ResultManifest) -> Option<Remote> {
-    let is_holder = |node: &NodeId, uuid: &str| {
-        let known = peers.node(*node).filter(|_| *node != peers.this_node());
-        known.is_some_and(|known| known.store_uuid == uuid)
-    };
-    let named = manifest.holders.iter();
-    let mut holders: Vec<NodeId> = named
-        .filter(|holder| is_holder(&NodeId(holder.node_id), &holder.store_uuid))
-        .map(|holder| NodeId(holder.node_id))
-        .collect();
-    // Nodes that are down come last, because a request to such a node can take until its timeout.
-    let others = peers.others();
-    let is_down = |holder: &NodeId| others.iter().all(|node| node.node_id != *holder);
-    holders.sort_by_key(is_down);
+    let holders = peers.other_holders(&manifest.holders);
     (!holders.is_empty()).then(|| Remote {
         peers: peers.clone(),
         file: file_id(job, manifest),

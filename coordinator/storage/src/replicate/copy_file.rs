@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use libra_proto::peer::AppendCopy;
+use libra_proto::peer::{AppendCopy, CopyLength};
 use libra_proto::types::{Epoch, JobId};
 use thiserror::Error;
 use xxhash_rust::xxh3::Xxh3;
@@ -38,16 +38,6 @@ pub enum CopyFault {
     /// An earlier call failed.
     #[error("an earlier write of the copy failed")]
     Broken,
-}
-
-/// The length and the hash of a copy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CopyLength {
-    /// Length in bytes up to the end of the last complete record.
-    pub length: u64,
-    /// XXH3-64 hash of the first `length` bytes. 0 = not known, because the hasher has already included a part of the
-    /// next record.
-    pub hash: u64,
 }
 
 /// A copy that is open for appending.

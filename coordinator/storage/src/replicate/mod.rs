@@ -20,7 +20,6 @@ mod set;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use copy_file::CopyLength;
 pub use fetch::CopyError;
 pub(crate) use receive::{IncomingCopy, ReceiveError};
 pub(crate) use set::Copies;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::peer::store_result_request::Kind;
-use libra_proto::peer::{AppendCopy, OpenCopy, StoreResultRequest, StoreResultResponse};
+use libra_proto::peer::{AppendCopy, CopyLength, OpenCopy, StoreResultRequest};
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use tokio::sync::{mpsc, watch};
@@ -106,7 +106,7 @@ impl Failure {
 struct Pump {
     task: CopyTask,
     requests: mpsc::Sender<StoreResultRequest>,
-    responses: Streaming<StoreResultResponse>,
+    responses: Streaming<CopyLength>,
     sent: u64,
     /// Hash of all sent bytes.
     hash: Xxh3,

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::peer::{AppendCopy, FileId};
+use libra_proto::peer::{AppendCopy, CopyLength, FileId};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{Epoch, JobId};
 use thiserror::Error;
 
-use super::copy_file::{CopyFault, CopyFile, CopyLength};
+use super::copy_file::{CopyFault, CopyFile};
 use crate::store::ResultStore;
 
 /// How long to wait until an earlier writer closes the same copy.
