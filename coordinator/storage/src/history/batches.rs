@@ -1,11 +1,9 @@
 //! Ended batches in the history.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::peer::{HistoryBlock, ReadHistoryRequest, ReadHistoryResponse};
 use libra_proto::registry::{BatchRecord, StatementRecord};
 use libra_proto::types::BatchId;
 use libra_raft::Handle;
@@ -21,10 +19,6 @@ use super::sums::Additions;
 
 /// Maximum number of batches in one transaction.
 const MAX_WRITTEN: usize = 500;
-/// Maximum number of batches that are sent to another node at once.
-const MAX_SENT: u64 = 100;
-/// Number of batches in a block, for the comparison of two histories.
-const BATCHES_PER_BLOCK: u64 = 4_096;
 /// Pause after each write, so that batches that end meanwhile share one transaction.
 const PAUSE: Duration = Duration::from_millis(300);
 /// Pause after a failed write.
@@ -198,80 +192,6 @@ impl History {
                 }
             }
             Ok(known)
-        })
-        .await
-    }
-}
-
-/// The batches that another node may lack.
-#[derive(Debug)]
-pub(super) struct MissingBatches {
-    blocks: VecDeque<u64>,
-    /// Batches with smaller numbers are not returned.
-    next: u64,
-}
-
-impl MissingBatches {
-    pub(super) fn new(blocks: VecDeque<u64>) -> Self {
-        Self { blocks, next: 0 }
-    }
-
-    /// Reads the next batches. Returns an empty list after the last one.
-    pub(super) async fn next(
-        &mut self,
-        history: &History,
-        request: &ReadHistoryRequest,
-    ) -> Result<Vec<ReadHistoryResponse>, HistoryError> {
-        while let Some(block) = self.blocks.front() {
-            let end = (block + 1) * BATCHES_PER_BLOCK;
-            let from = self.next.max(block * BATCHES_PER_BLOCK);
-            let period = (request.since_ms, request.until_ms);
-            let found = history.batches_between(period, from..end).await?;
-            if let Some((last, _)) = found.last() {
-                self.next = last + 1;
-                let response = |(_, record): (u64, Vec<u8>)| ReadHistoryResponse {
-                    batch: record.into(),
-                    ..ReadHistoryResponse::default()
-                };
-                return Ok(found.into_iter().map(response).collect());
-            }
-            self.blocks.pop_front();
-        }
-        Ok(Vec::new())
-    }
-}
-
-impl History {
-    /// Summaries of the batches that ended in the period of the request.
-    pub(super) async fn batch_blocks(
-        &self,
-        request: ReadHistoryRequest,
-    ) -> Result<Vec<HistoryBlock>, HistoryError> {
-        self.read(move |connection| {
-            let mut query = connection.prepare_cached(
-                "SELECT batch / ?1, count(*), sum(batch % ?1) FROM batches
-                 WHERE ended_ms >= ?2 AND ended_ms < ?3 GROUP BY 1",
-            )?;
-            let bounds = [BATCHES_PER_BLOCK, request.since_ms, request.until_ms];
-            let blocks = query.query_map(bounds, super::block_of)?;
-            Ok(blocks.collect::<Result<_, _>>()?)
-        })
-        .await
-    }
-
-    async fn batches_between(
-        &self,
-        (since_ms, until_ms): (u64, u64),
-        numbers: Range<u64>,
-    ) -> Result<Vec<(u64, Vec<u8>)>, HistoryError> {
-        self.read(move |connection| {
-            let mut query = connection.prepare_cached(
-                "SELECT batch, record FROM batches
-                 WHERE batch >= ?1 AND batch < ?2 AND ended_ms >= ?3 AND ended_ms < ?4 ORDER BY batch LIMIT ?5",
-            )?;
-            let bounds = [numbers.start, numbers.end, since_ms, until_ms, MAX_SENT];
-            let found = query.query_map(bounds, |row| Ok((row.get(0)?, row.get(1)?)))?;
-            Ok(found.collect::<Result<_, _>>()?)
         })
         .await
     }

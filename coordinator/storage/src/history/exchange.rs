@@ -3,26 +3,25 @@
 //!
 //! To compare two histories, the ids of the statements are divided into blocks. For each block, this node sends a
 //! summary: the number of its statements, and a checksum of their ids. The other node answers with its statements of
-//! all blocks in which the summaries differ.
+//! all blocks in which the summaries differ. Batches are compared like statements.
 //!
 //! In the same way, a node takes the daily sums of usage from other nodes that have counted more. So a node with a new
 //! disk also gets the usage of statements that are no longer in any history.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use libra_config::cluster_settings::EffectiveConfig;
-use libra_proto::peer::{CountedDay, HistoryBlock, ReadHistoryRequest, ReadHistoryResponse};
+use libra_proto::peer::{HistoryBlock, ReadHistoryRequest, ReadHistoryResponse};
 use libra_proto::registry::{BatchRecord, UsageDay};
 use libra_proto::types::NodeId;
 use libra_raft::Handle;
 use prost::Message;
-use rusqlite::params;
 use thiserror::Error;
 use tokio::time::sleep;
 
-use super::batches::MissingBatches;
 use super::store::{History, HistoryError, decode};
 use super::sums;
 use crate::peer::{PeerError, Peers, next_within};
@@ -32,8 +31,8 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum age of the statements that two nodes compare. The nodes may not have written newer statements to their
 /// history yet.
 const MIN_AGE_MS: u64 = 10_000;
-/// Number of statement ids in a block.
-const JOBS_PER_BLOCK: u64 = 4_096;
+/// Number of ids in a block.
+const IDS_PER_BLOCK: u64 = 4_096;
 /// Maximum number of statements that are read or written in one transaction.
 const MAX_BATCH: usize = 200;
 const MAX_BATCH_BYTES: usize = 1 << 20;
@@ -100,11 +99,7 @@ async fn fetch(
     max: u32,
 ) -> Result<usize, ExchangeError> {
     request.first_job = history.oldest_if_full(max).await?;
-    request.blocks = history.blocks(request.clone()).await?;
-    request.wants_usage = true;
-    request.counted_days = history.final_days().await?;
-    request.wants_batches = true;
-    request.batch_blocks = history.batch_blocks(request.clone()).await?;
+    let request = history.summarize(request).await?;
     let mut incoming = peers.read_history(node, request).await?;
     let (mut batch, mut n_added) = (Vec::new(), 0);
     loop {
@@ -120,17 +115,23 @@ async fn fetch(
     }
 }
 
+/// A table that two histories compare in blocks.
+#[derive(Debug, Clone, Copy)]
+enum Table {
+    Statements,
+    Batches,
+}
+
 /// The entries that another node may lack. They are read from the history in parts: first the daily sums, then the
 /// statements ordered by id, then the batches.
 #[derive(Debug)]
 pub struct MissingEntries {
     history: History,
-    request: ReadHistoryRequest,
+    /// Only entries that ended in this period, in milliseconds since the Unix epoch.
+    period_ms: Range<u64>,
     days: VecDeque<u64>,
-    blocks: VecDeque<u64>,
-    /// Id from which to continue. Statements with smaller ids are not returned.
-    next_job: u64,
-    batches: MissingBatches,
+    /// The ids that remain to be read.
+    ids: VecDeque<(Table, Range<u64>)>,
 }
 
 impl MissingEntries {
@@ -146,32 +147,31 @@ impl MissingEntries {
                 ..ReadHistoryResponse::default()
             }]);
         }
-        while let Some(block) = self.blocks.front() {
-            let end = (block + 1) * JOBS_PER_BLOCK;
-            let from = self.next_job.max(block * JOBS_PER_BLOCK);
-            let (last, statements) = self
+        while let Some((table, ids)) = self.ids.front_mut() {
+            let reading = self
                 .history
-                .between(self.request.clone(), from, end)
-                .await?;
-            if !statements.is_empty() {
-                self.next_job = last + 1;
-                return Ok(statements);
+                .between(*table, ids.clone(), self.period_ms.clone());
+            let (last, entries) = reading.await?;
+            if !entries.is_empty() {
+                ids.start = last + 1;
+                return Ok(entries);
             }
-            self.blocks.pop_front();
+            self.ids.pop_front();
         }
-        self.batches.next(&self.history, &self.request).await
+        Ok(Vec::new())
     }
 }
 
-/// Returns the numbers of the blocks whose summaries differ between this node and the other node.
-fn differing(ours: Vec<HistoryBlock>, theirs: Vec<HistoryBlock>) -> VecDeque<u64> {
-    let theirs: BTreeMap<u64, HistoryBlock> = theirs
-        .into_iter()
-        .map(|block| (block.number, block))
-        .collect();
-    let differing = ours.into_iter();
-    let differing = differing.filter(|block| theirs.get(&block.number) != Some(block));
-    differing.map(|block| block.number).collect()
+/// Returns the ids, from `first` on, of the blocks whose summaries differ between this node and the other node.
+fn differing(
+    ours: Vec<HistoryBlock>,
+    theirs: Vec<HistoryBlock>,
+    first: u64,
+) -> impl Iterator<Item = Range<u64>> {
+    let theirs: BTreeMap<_, _> = theirs.into_iter().map(|it| (it.number, it)).collect();
+    ours.into_iter()
+        .filter(move |it| theirs.get(&it.number) != Some(it))
+        .map(move |it| first.max(it.number * IDS_PER_BLOCK)..(it.number + 1) * IDS_PER_BLOCK)
 }
 
 impl History {
@@ -184,36 +184,26 @@ impl History {
     /// When the history's file cannot be read.
     pub(crate) async fn missing(
         &self,
-        mut request: ReadHistoryRequest,
+        request: ReadHistoryRequest,
     ) -> Result<MissingEntries, HistoryError> {
-        let counted = std::mem::take(&mut request.counted_days).into_iter();
-        let counted: BTreeMap<u64, (u64, u64)> = counted
+        let ours = self.summarize(request.clone()).await?;
+        let counted = request.counted_days.iter();
+        let counted: BTreeMap<_, _> = counted
             .map(|day| (day.day, (day.statements, day.tasks)))
             .collect();
-        let mut days = VecDeque::new();
-        if request.wants_usage {
-            let own = self.final_days().await?.into_iter();
-            let more = own.filter(|day| {
-                let theirs = counted.get(&day.day);
-                theirs.is_none_or(|theirs| (day.statements, day.tasks) > *theirs)
-            });
-            days.extend(more.map(|day| day.day));
-        }
-        let theirs = std::mem::take(&mut request.blocks);
-        let blocks = differing(self.blocks(request.clone()).await?, theirs);
-        let theirs = std::mem::take(&mut request.batch_blocks);
-        let batches = if request.wants_batches {
-            differing(self.batch_blocks(request.clone()).await?, theirs)
-        } else {
-            VecDeque::new()
-        };
+        let days = ours.counted_days.iter().filter(|day| {
+            let theirs = counted.get(&day.day);
+            theirs.is_none_or(|theirs| (day.statements, day.tasks) > *theirs)
+        });
+        let statements = differing(ours.blocks, request.blocks, request.first_job)
+            .map(|ids| (Table::Statements, ids));
+        let batches =
+            differing(ours.batch_blocks, request.batch_blocks, 0).map(|ids| (Table::Batches, ids));
         Ok(MissingEntries {
             history: self.clone(),
-            days,
-            blocks,
-            batches: MissingBatches::new(batches),
-            next_job: request.first_job,
-            request,
+            period_ms: request.since_ms..request.until_ms,
+            days: days.map(|day| day.day).collect(),
+            ids: statements.chain(batches).collect(),
         })
     }
 
@@ -225,8 +215,6 @@ impl History {
     pub async fn all(&self) -> Result<MissingEntries, HistoryError> {
         let request = ReadHistoryRequest {
             until_ms: i64::MAX.unsigned_abs(),
-            wants_usage: true,
-            wants_batches: true,
             ..ReadHistoryRequest::default()
         };
         self.missing(request).await
@@ -280,11 +268,6 @@ impl History {
             .await
     }
 
-    async fn final_days(&self) -> Result<Vec<CountedDay>, HistoryError> {
-        self.read(|connection| Ok(sums::final_days(connection)?))
-            .await
-    }
-
     /// Returns the id of the oldest statement if the history has at least `max` statements, else 0. A full history
     /// needs no older statements.
     async fn oldest_if_full(&self, max: u32) -> Result<u64, HistoryError> {
@@ -295,55 +278,71 @@ impl History {
         .await
     }
 
-    pub(super) async fn blocks(
+    /// Fills in what this history has in the period of the request.
+    pub(super) async fn summarize(
         &self,
         request: ReadHistoryRequest,
-    ) -> Result<Vec<HistoryBlock>, HistoryError> {
+    ) -> Result<ReadHistoryRequest, HistoryError> {
         self.read(move |connection| {
-            let mut query = connection.prepare_cached(
-                "SELECT job / ?1, count(*), sum(job % ?1) FROM statements
-                 WHERE job >= ?2 AND ended_ms >= ?3 AND ended_ms < ?4 GROUP BY 1",
-            )?;
-            let bounds = params![
-                JOBS_PER_BLOCK,
-                request.first_job,
-                request.since_ms,
-                request.until_ms
-            ];
-            let blocks = query.query_map(bounds, super::block_of)?;
-            Ok(blocks.collect::<Result<_, _>>()?)
+            let blocks = |table: &str, first: u64| -> rusqlite::Result<Vec<HistoryBlock>> {
+                let mut query = connection.prepare_cached(&format!(
+                    "SELECT rowid / ?1, count(*), sum(rowid % ?1) FROM {table}
+                     WHERE rowid >= ?2 AND ended_ms >= ?3 AND ended_ms < ?4 GROUP BY 1"
+                ))?;
+                let bounds = [IDS_PER_BLOCK, first, request.since_ms, request.until_ms];
+                let blocks = query.query_map(bounds, |row| {
+                    let (number, statements, sum) = row.try_into()?;
+                    Ok(HistoryBlock {
+                        number,
+                        statements,
+                        sum,
+                    })
+                })?;
+                blocks.collect()
+            };
+            Ok(ReadHistoryRequest {
+                blocks: blocks("statements", request.first_job)?,
+                batch_blocks: blocks("batches", 0)?,
+                counted_days: sums::final_days(connection)?,
+                ..request
+            })
         })
         .await
     }
 
-    /// Reads the next statements with ids from `from` (inclusive) to `end` (exclusive). Returns the id of the last
-    /// statement that was read, and the statements.
+    /// Reads the first entries with these ids. Returns the id of the last entry that was read, and the entries.
     async fn between(
         &self,
-        request: ReadHistoryRequest,
-        from: u64,
-        end: u64,
+        table: Table,
+        ids: Range<u64>,
+        period_ms: Range<u64>,
     ) -> Result<(u64, Vec<ReadHistoryResponse>), HistoryError> {
+        let (id, source) = match table {
+            Table::Statements => ("job", "statements JOIN records USING (job)"),
+            Table::Batches => ("batch", "batches"),
+        };
         self.read(move |connection| {
-            let mut query = connection.prepare_cached(
-                "SELECT job, record FROM statements JOIN records USING (job)
-                 WHERE job >= ?1 AND job < ?2 AND ended_ms >= ?3 AND ended_ms < ?4 ORDER BY job LIMIT ?5",
-            )?;
-            let bounds = params![from, end, request.since_ms, request.until_ms, MAX_BATCH];
-            let mut rows = query.query(bounds)?;
-            let (mut last, mut statements, mut n_bytes) = (0, Vec::new(), 0);
+            let mut query = connection.prepare_cached(&format!(
+                "SELECT {id}, record FROM {source}
+                 WHERE {id} >= ?1 AND {id} < ?2 AND ended_ms >= ?3 AND ended_ms < ?4
+                 ORDER BY {id} LIMIT {MAX_BATCH}"
+            ))?;
+            let mut rows = query.query([ids.start, ids.end, period_ms.start, period_ms.end])?;
+            let (mut last, mut entries, mut n_bytes) = (0, Vec::new(), 0);
             while n_bytes < MAX_BATCH_BYTES
                 && let Some(row) = rows.next()?
             {
                 last = row.get(0)?;
-                let statement: Vec<u8> = row.get(1)?;
-                n_bytes += statement.len();
-                statements.push(ReadHistoryResponse {
-                    statement: statement.into(),
-                    ..ReadHistoryResponse::default()
-                });
+                let record: Vec<u8> = row.get(1)?;
+                n_bytes += record.len();
+                let mut entry = ReadHistoryResponse::default();
+                match table {
+                    Table::Statements => entry.statement = record.into(),
+                    Table::Batches => entry.batch = record.into(),
+                }
+                entries.push(entry);
             }
-            Ok((last, statements))
+            Ok((last, entries))
         })
         .await
     }

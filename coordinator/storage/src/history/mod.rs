@@ -35,13 +35,3 @@ pub use index::TableUser;
 pub use load::{Load, LoadReport, Loads};
 pub use profiles::profile_of;
 pub use record::{record, record_usage};
-
-/// Reads a row with the number of a block, the count of its ids, and their sum.
-fn block_of(row: &rusqlite::Row<'_>) -> rusqlite::Result<libra_proto::peer::HistoryBlock> {
-    let (number, statements, sum) = row.try_into()?;
-    Ok(libra_proto::peer::HistoryBlock {
-        number,
-        statements,
-        sum,
-    })
-}

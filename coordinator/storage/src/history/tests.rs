@@ -226,12 +226,8 @@ async fn a_node_is_sent_what_it_lacks() {
         until_ms: u64::MAX >> 1,
         ..ReadHistoryRequest::default()
     };
-    let with_blocks = |blocks| ReadHistoryRequest {
-        blocks,
-        ..request.clone()
-    };
-    let blocks = gap.history.blocks(request.clone()).await.unwrap();
-    let mut missing = whole.history.missing(with_blocks(blocks)).await.unwrap();
+    let summary = gap.history.summarize(request.clone()).await.unwrap();
+    let mut missing = whole.history.missing(summary).await.unwrap();
     let mut sent = Vec::new();
     loop {
         let batch = missing.next().await.unwrap();
@@ -241,13 +237,14 @@ async fn a_node_is_sent_what_it_lacks() {
         sent.extend(
             batch
                 .iter()
+                .filter(|it| it.usage_day.is_empty())
                 .map(|it| Arc::new(decode(&it.statement).unwrap())),
         );
     }
     assert_eq!(sent.len(), 4_096, "only the block that differs");
     assert_eq!(gap.history.write(sent).await.unwrap(), 1);
-    let blocks = gap.history.blocks(request.clone()).await.unwrap();
-    let mut missing = whole.history.missing(with_blocks(blocks)).await.unwrap();
+    let summary = gap.history.summarize(request.clone()).await.unwrap();
+    let mut missing = whole.history.missing(summary).await.unwrap();
     assert!(missing.next().await.unwrap().is_empty(), "equal now");
 }
 
