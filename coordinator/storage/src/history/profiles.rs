@@ -3,10 +3,8 @@
 use libra_api::Profile;
 use libra_proto::registry::StatementRecord;
 use libra_proto::types::JobId;
-use prost::Message as _;
-use rusqlite::{OptionalExtension as _, params};
 
-use super::store::{History, HistoryError, decode};
+use super::store::{History, HistoryError, find_record, update_record};
 
 /// Maximum size of a compressed profile, in bytes. Larger profiles are not kept.
 const MAX_BYTES: usize = 64 << 10;
@@ -22,15 +20,9 @@ impl History {
             return Ok(());
         };
         self.change(move |transaction| {
-            let record = "SELECT record FROM records WHERE job = ?1";
-            let record = transaction.query_row(record, [job.0], |row| row.get::<_, Vec<u8>>(0));
-            if let Some(record) = record.optional()? {
-                let record = StatementRecord {
-                    profile: compressed,
-                    ..decode(&record)?
-                };
-                let update = "UPDATE records SET record = ?2 WHERE job = ?1";
-                transaction.execute(update, params![job.0, record.encode_to_vec()])?;
+            if let Some(mut record) = find_record(transaction, job.0)? {
+                record.profile = compressed;
+                update_record(transaction, &record)?;
             }
             Ok(())
         })

@@ -193,13 +193,8 @@ impl History {
     /// # Errors
     /// When the history's file cannot be read.
     pub async fn find(&self, job: JobId) -> Result<Option<StatementRecord>, HistoryError> {
-        self.read(move |connection| {
-            let mut query =
-                connection.prepare_cached("SELECT record FROM records WHERE job = ?1")?;
-            let record: Option<Vec<u8>> = query.query_row([job.0], |row| row.get(0)).optional()?;
-            record.map(|it| decode(&it)).transpose()
-        })
-        .await
+        self.read(move |connection| find_record(connection, job.0))
+            .await
     }
 
     pub(super) async fn read<T: Send + 'static>(
@@ -235,6 +230,22 @@ impl History {
 
 pub fn decode(record: &[u8]) -> Result<StatementRecord, HistoryError> {
     Ok(StatementRecord::decode(record)?)
+}
+
+pub(super) fn find_record(
+    connection: &Connection,
+    job: u64,
+) -> Result<Option<StatementRecord>, HistoryError> {
+    let mut query = connection.prepare_cached("SELECT record FROM records WHERE job = ?1")?;
+    query.query_and_then([job], record_of)?.next().transpose()
+}
+
+pub(super) fn update_record(
+    connection: &Connection,
+    record: &StatementRecord,
+) -> rusqlite::Result<usize> {
+    let mut update = connection.prepare_cached("UPDATE records SET record = ?2 WHERE job = ?1")?;
+    update.execute(params![record.job, record.encode_to_vec()])
 }
 
 /// Reads a row whose first column is a record.
@@ -274,7 +285,7 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
             connection.pragma_update(None, "journal_mode", "wal")?;
             let tables = [
                 TABLES,
-                sums::TABLES,
+                &sums::tables(),
                 batch_table::TABLES,
                 index::TABLES,
                 load::TABLES,
@@ -354,12 +365,10 @@ fn add_usage(
     if statement.usage_at_ms == 0 {
         return Ok(());
     }
-    let mut query = transaction.prepare_cached("SELECT record FROM records WHERE job = ?1")?;
-    let record: Vec<u8> = query.query_row([statement.job], |row| row.get(0))?;
-    let record = decode(&record)?;
-    if record.usage_at_ms != 0 {
+    let stored = find_record(transaction, statement.job)?;
+    let Some(record) = stored.filter(|it| it.usage_at_ms == 0) else {
         return Ok(());
-    }
+    };
     index.remove_names(&record)?;
     let record = StatementRecord {
         usage: statement.usage,
@@ -368,8 +377,7 @@ fn add_usage(
         writes: statement.writes.clone(),
         ..record
     };
-    let mut update = transaction.prepare_cached("UPDATE records SET record = ?2 WHERE job = ?1")?;
-    update.execute(params![record.job, record.encode_to_vec()])?;
+    update_record(transaction, &record)?;
     additions.count(&record, 0);
     index.add_names(&record)?;
     Ok(())

@@ -8,10 +8,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use libra_proto::peer::CountedDay;
 use libra_proto::registry::{StatementRecord, Usage, UsageDay, UsageSum};
-use rusqlite::{Connection, OptionalExtension, Row, Transaction, params};
+use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 
 pub(super) const DAY_MS: u64 = 24 * 3_600_000;
 /// 13 months.
@@ -19,35 +20,59 @@ const DAYS_KEPT: u64 = 397;
 /// Maximum number of tags per user and day that get their own sums. Further tags are not counted.
 const MAX_TAGS: u64 = 1_000;
 
-/// SQL that creates the tables.
-pub(super) const TABLES: &str = "
-    CREATE TABLE counted_days (
-        day INTEGER PRIMARY KEY, statements INTEGER NOT NULL, tasks INTEGER NOT NULL, is_copied INTEGER NOT NULL);
-    CREATE TABLE usage_sums (
-        day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, statements INTEGER NOT NULL,
-        core_ms INTEGER NOT NULL, read_bytes INTEGER NOT NULL, written_bytes INTEGER NOT NULL,
-        shuffle_bytes INTEGER NOT NULL, spill_bytes INTEGER NOT NULL, tasks INTEGER NOT NULL,
-        failed_tasks INTEGER NOT NULL, core_wait_ms INTEGER NOT NULL,
-        preempted_tasks INTEGER NOT NULL, preempted_core_ms INTEGER NOT NULL, reused_results INTEGER NOT NULL,
-        saved_core_ms INTEGER NOT NULL, PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;";
+/// A column of `usage_sums`, and its field.
+type Amount = (&'static str, fn(&mut Usage) -> &mut u64);
 
-const ADD: &str = "
-    INSERT INTO usage_sums SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17
-    WHERE ?4 = '' OR EXISTS (SELECT 1 FROM usage_sums WHERE (day, user, pool, tag) = (?1, ?2, ?3, ?4))
-        OR (SELECT count(*) FROM usage_sums WHERE (day, user, pool) = (?1, ?2, ?3)) < ?18
-    ON CONFLICT DO UPDATE SET statements = statements + excluded.statements, core_ms = core_ms + excluded.core_ms,
-        read_bytes = read_bytes + excluded.read_bytes, written_bytes = written_bytes + excluded.written_bytes,
-        shuffle_bytes = shuffle_bytes + excluded.shuffle_bytes, spill_bytes = spill_bytes + excluded.spill_bytes,
-        tasks = tasks + excluded.tasks, failed_tasks = failed_tasks + excluded.failed_tasks,
-        core_wait_ms = core_wait_ms + excluded.core_wait_ms, preempted_tasks = preempted_tasks + excluded.preempted_tasks,
-        preempted_core_ms = preempted_core_ms + excluded.preempted_core_ms,
-        reused_results = reused_results + excluded.reused_results, saved_core_ms = saved_core_ms + excluded.saved_core_ms";
+/// All fields of [`Usage`].
+const AMOUNTS: [Amount; 12] = [
+    ("core_ms", |it| &mut it.core_ms),
+    ("read_bytes", |it| &mut it.read_bytes),
+    ("written_bytes", |it| &mut it.written_bytes),
+    ("shuffle_bytes", |it| &mut it.shuffle_bytes),
+    ("spill_bytes", |it| &mut it.spill_bytes),
+    ("tasks", |it| &mut it.tasks),
+    ("failed_tasks", |it| &mut it.failed_tasks),
+    ("core_wait_ms", |it| &mut it.core_wait_ms),
+    ("preempted_tasks", |it| &mut it.preempted_tasks),
+    ("preempted_core_ms", |it| &mut it.preempted_core_ms),
+    ("reused_results", |it| &mut it.reused_results),
+    ("saved_core_ms", |it| &mut it.saved_core_ms),
+];
+
+/// An SQL list with an item for each summed column: `statements`, then [`AMOUNTS`].
+fn for_columns(item: fn(&str) -> String) -> String {
+    let amounts = AMOUNTS.map(|(column, _)| item(column));
+    format!("{}, {}", item("statements"), amounts.join(", "))
+}
+
+/// SQL that creates the tables.
+pub(super) fn tables() -> String {
+    let columns = for_columns(|it| format!("{it} INTEGER NOT NULL"));
+    format!(
+        "CREATE TABLE counted_days (
+            day INTEGER PRIMARY KEY, statements INTEGER NOT NULL, tasks INTEGER NOT NULL, is_copied INTEGER NOT NULL);
+        CREATE TABLE usage_sums (
+            day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, {columns},
+            PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;"
+    )
+}
+
+static ADD: LazyLock<String> = LazyLock::new(|| {
+    let values = for_columns(|_| "?".to_owned());
+    let additions = for_columns(|it| format!("{it} = {it} + excluded.{it}"));
+    format!(
+        "INSERT INTO usage_sums SELECT ?1, ?2, ?3, ?4, {values}
+         WHERE ?4 = ''
+            OR EXISTS (SELECT 1 FROM usage_sums WHERE (day, user, pool, tag) = (?1, ?2, ?3, ?4))
+            OR (SELECT count(*) FROM usage_sums WHERE (day, user, pool) = (?1, ?2, ?3)) < {MAX_TAGS}
+         ON CONFLICT DO UPDATE SET {additions}"
+    )
+});
 
 /// The columns for [`sum_of`].
-const SUMS: &str = "sum(statements), sum(core_ms), sum(read_bytes), sum(written_bytes), sum(shuffle_bytes), \
-                    sum(spill_bytes), sum(tasks), sum(failed_tasks), sum(core_wait_ms), \
-                    sum(preempted_tasks), sum(preempted_core_ms), \
-                    sum(reused_results), sum(saved_core_ms)";
+fn sum_columns() -> String {
+    for_columns(|it| format!("sum({it})"))
+}
 
 /// What each sum of a report belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,8 +155,9 @@ impl UsageReport {
     /// Returns the sums, sorted by core time, longest first.
     pub(super) fn run(&self, connection: &Connection) -> rusqlite::Result<Vec<NamedUsage>> {
         let (name, rows) = self.name_and_rows();
+        let sums = sum_columns();
         let sql = format!(
-            "SELECT {SUMS}, {name} FROM usage_sums
+            "SELECT {sums}, {name} FROM usage_sums
              WHERE day >= ?1 AND day < ?2 AND {rows} AND (?3 IS NULL OR user = ?3)
              GROUP BY {name} ORDER BY sum(core_ms) DESC, {name}"
         );
@@ -203,45 +229,22 @@ impl Additions {
     }
 }
 
-fn sum(a: Usage, b: Usage) -> Usage {
-    Usage {
-        core_ms: a.core_ms.saturating_add(b.core_ms),
-        read_bytes: a.read_bytes.saturating_add(b.read_bytes),
-        written_bytes: a.written_bytes.saturating_add(b.written_bytes),
-        shuffle_bytes: a.shuffle_bytes.saturating_add(b.shuffle_bytes),
-        spill_bytes: a.spill_bytes.saturating_add(b.spill_bytes),
-        tasks: a.tasks.saturating_add(b.tasks),
-        failed_tasks: a.failed_tasks.saturating_add(b.failed_tasks),
-        core_wait_ms: a.core_wait_ms.saturating_add(b.core_wait_ms),
-        preempted_tasks: a.preempted_tasks.saturating_add(b.preempted_tasks),
-        preempted_core_ms: a.preempted_core_ms.saturating_add(b.preempted_core_ms),
-        reused_results: a.reused_results.saturating_add(b.reused_results),
-        saved_core_ms: a.saved_core_ms.saturating_add(b.saved_core_ms),
+fn sum(mut total: Usage, mut more: Usage) -> Usage {
+    for (_, field) in AMOUNTS {
+        let amount = field(&mut total);
+        *amount = amount.saturating_add(*field(&mut more));
     }
+    total
 }
 
 fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Result<()> {
-    let usage = sum.usage.unwrap_or_default();
-    transaction.prepare_cached(ADD)?.execute(params![
-        day,
-        sum.user,
-        sum.pool,
-        sum.tag,
-        sum.statements,
-        usage.core_ms,
-        usage.read_bytes,
-        usage.written_bytes,
-        usage.shuffle_bytes,
-        usage.spill_bytes,
-        usage.tasks,
-        usage.failed_tasks,
-        usage.core_wait_ms,
-        usage.preempted_tasks,
-        usage.preempted_core_ms,
-        usage.reused_results,
-        usage.saved_core_ms,
-        MAX_TAGS,
-    ])?;
+    let mut usage = sum.usage.unwrap_or_default();
+    let amounts = AMOUNTS.map(|(_, field)| *field(&mut usage));
+    let mut values: Vec<&dyn ToSql> = vec![&day, &sum.user, &sum.pool, &sum.tag, &sum.statements];
+    values.extend(amounts.iter().map(|it| it as &dyn ToSql));
+    transaction
+        .prepare_cached(&ADD)?
+        .execute(values.as_slice())?;
     Ok(())
 }
 
@@ -263,8 +266,9 @@ pub(super) fn final_days(connection: &Connection) -> rusqlite::Result<Vec<Counte
 }
 
 pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDay> {
+    let sums = sum_columns();
     let sql = format!(
-        "SELECT {SUMS}, user, pool, tag FROM usage_sums WHERE day = ?1 GROUP BY user, pool, tag"
+        "SELECT {sums}, user, pool, tag FROM usage_sums WHERE day = ?1 GROUP BY user, pool, tag"
     );
     let mut query = connection.prepare_cached(&sql)?;
     let sums = query.query_map([day], |row| {
@@ -317,21 +321,11 @@ pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// Reads the columns [`SUMS`], which must come first in the row.
+/// Reads the [`sum_columns`], which must come first in the row.
 fn sum_of(row: &Row<'_>) -> rusqlite::Result<(u64, Usage)> {
-    let usage = Usage {
-        core_ms: row.get(1)?,
-        read_bytes: row.get(2)?,
-        written_bytes: row.get(3)?,
-        shuffle_bytes: row.get(4)?,
-        spill_bytes: row.get(5)?,
-        tasks: row.get(6)?,
-        failed_tasks: row.get(7)?,
-        core_wait_ms: row.get(8)?,
-        preempted_tasks: row.get(9)?,
-        preempted_core_ms: row.get(10)?,
-        reused_results: row.get(11)?,
-        saved_core_ms: row.get(12)?,
-    };
+    let mut usage = Usage::default();
+    for (at, (_, field)) in AMOUNTS.into_iter().enumerate() {
+        *field(&mut usage) = row.get(at + 1)?;
+    }
     Ok((row.get(0)?, usage))
 }
