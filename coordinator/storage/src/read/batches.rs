@@ -8,7 +8,7 @@ use libra_proto::spark::data_type::StructField;
 use libra_proto::types::JobId;
 
 use super::cursor::Cursor;
-use super::page::decode;
+use super::rows::decode;
 use super::{ReadError, ResultReader};
 use crate::ipc;
 

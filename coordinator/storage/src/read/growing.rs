@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::follow::changed;
 use super::remote_stream::RemoteStream;
+use super::rows::Rows;
 use super::{LineFormat, ReadError, ResultReader, Sealed, Source, arrow, lines};
 
 use crate::render;
@@ -127,7 +128,7 @@ impl GrowingDownload {
         Ok(match self.progress {
             Some(Progress::Arrow(progress)) => reader.arrow_from(progress).boxed(),
             Some(Progress::Lines(mut progress)) => {
-                progress.end = reader.row_count();
+                progress.rows.end = reader.row_count();
                 reader.lines_from(progress).boxed()
             }
             None => unreachable!("progress_in has created it"),
@@ -139,12 +140,12 @@ impl GrowingDownload {
         let progress = self.progress.get_or_insert_with(|| match format {
             DownloadFormat::Arrow => Progress::Arrow(arrow::Progress::start(sealed)),
             DownloadFormat::Lines(format) => {
-                Progress::Lines(lines::Progress::start(sealed, format))
+                Progress::Lines(lines::Progress::new(Rows::new(sealed, 0, 0), format))
             }
         });
         match progress {
-            Progress::Arrow(arrow::Progress { cursor, .. })
-            | Progress::Lines(lines::Progress { cursor, .. }) => cursor.continue_in(sealed),
+            Progress::Arrow(it) => it.cursor.continue_in(sealed),
+            Progress::Lines(it) => it.rows.cursor.continue_in(sealed),
         }
         progress
     }

@@ -2,7 +2,7 @@
 //!
 //! - `open`: opens a file if its length and hash match the manifest.
 //! - `remote`, `remote_stream`: read a result from another node. `serve`: sends a result to another node.
-//! - `cursor`: reads the batches in order, starting at any row.
+//! - `cursor`: reads the batches in order, starting at any row. `rows`: decodes them.
 //! - `page`, `lines`, `arrow`, `batches`, `workbook`: the output formats. `follow`, `growing`: read a result while it is written.
 //!
 //! **Invariant:** a reader has one batch in memory. An Arrow download has two parts in memory, because it reads the
@@ -19,6 +19,7 @@ mod open;
 mod page;
 mod remote;
 mod remote_stream;
+mod rows;
 mod schema;
 mod serve;
 mod texts;

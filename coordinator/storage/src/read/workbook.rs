@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rust_xlsxwriter::{Format, Workbook, XlsxError};
 
 use super::cursor::Cursor;
-use super::{ReadError, ResultReader, Sealed, page};
+use super::{ReadError, ResultReader, Sealed, rows};
 use crate::render;
 
 /// Maximum number of rows in a sheet, without the row for the names of the columns.
@@ -45,7 +45,7 @@ fn write(sealed: &Arc<Sealed>, folder: &Path) -> Result<File, ReadError> {
     let mut bytes = 0;
     while let Some(stored) = cursor.next()? {
         let end = (stored.first + stored.valid_rows).min(MAX_SHEET_ROWS);
-        for (first, batch) in page::decode(sealed, &stored)? {
+        for (first, batch) in rows::decode(sealed, &stored)? {
             let columns = batch.columns().iter();
             let sizes = columns.filter_map(|it| it.to_data().get_slice_memory_size().ok());
             bytes += sizes.sum::<usize>();
