@@ -159,32 +159,21 @@ impl<'a> Cells<'a> {
         cells.unwrap_or(Self::Void)
     }
 
+    /// `None` if the Arrow type alone determines the format.
     fn plain(kind: &Kind, array: &'a dyn Array) -> Option<Self> {
         match kind {
             Kind::Null(_) => Some(Self::Void),
             Kind::Binary(_) => Bytes::new(array).map(Self::Binary),
             Kind::String(_) | Kind::Char(_) | Kind::VarChar(_) => Bytes::new(array).map(Self::Text),
-            Kind::Boolean(_) => array.as_boolean_opt().map(Self::Boolean),
-            Kind::Byte(_) => primitive(array).map(Self::Byte),
-            Kind::Short(_) => primitive(array).map(Self::Short),
-            Kind::Integer(_) => primitive(array).map(Self::Int),
-            Kind::Long(_) => primitive(array).map(Self::Long),
-            Kind::Float(_) => primitive(array).map(Self::Float),
-            Kind::Double(_) => primitive(array).map(Self::Double),
             Kind::Decimal(decimal) => {
                 primitive(array).map(|values| Self::Decimal(values, decimal.scale()))
             }
-            Kind::Date(_) => primitive(array).map(Self::Date),
             Kind::Timestamp(_) | Kind::TimestampLtzNanos(_) => {
                 Self::timestamp(array, TimestampKind::Instant)
             }
             Kind::TimestampNtz(_) | Kind::TimestampNtzNanos(_) => {
                 Self::timestamp(array, TimestampKind::Local)
             }
-            Kind::Time(_) => primitive(array).map(Self::Time),
-            Kind::YearMonthInterval(_) => primitive(array).map(Self::YearMonth),
-            Kind::DayTimeInterval(_) => primitive(array).map(Self::DayTime),
-            Kind::CalendarInterval(_) => primitive(array).map(Self::Calendar),
             _ => None,
         }
     }

@@ -2,7 +2,6 @@
 
 use std::fmt::{Debug, LowerExp};
 use std::io::Write as _;
-use std::ops::Range;
 
 use arrow_array::cast::AsArray as _;
 use arrow_array::types::Int32Type;
@@ -13,6 +12,7 @@ use thiserror::Error;
 use super::calendar::{write_date, write_fraction, write_time};
 use super::cells::Cells;
 use super::csv::write_text;
+use super::json::span;
 use super::spatial::well_known_text;
 use super::text::write_float;
 
@@ -198,10 +198,6 @@ fn parse_zone(name: &str) -> Option<TimeZone> {
         seconds
     });
     Some(offset.ok()?.to_time_zone())
-}
-
-fn span(offsets: &[i32], row: usize) -> Range<usize> {
-    offsets[row] as usize..offsets[row + 1] as usize
 }
 
 fn write_list(out: &mut Vec<u8>, [open, close]: &[u8; 2], items: Vec<String>) {

@@ -156,7 +156,7 @@ fn write_struct(out: &mut Vec<u8>, fields: &Fields<'_>, row: usize, options: Ren
 }
 
 /// The range of the items that belong to the list in this row.
-fn span(offsets: &[i32], row: usize) -> std::ops::Range<usize> {
+pub(super) fn span(offsets: &[i32], row: usize) -> std::ops::Range<usize> {
     let at = |row: usize| {
         let offset = offsets.get(row).copied().unwrap_or_default();
         usize::try_from(offset).unwrap_or_default()

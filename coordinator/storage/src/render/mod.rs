@@ -1,7 +1,7 @@
 //! Renders Spark's types as DDL text, and Spark's values as JSON and CSV. Arrow's own writers cannot be used, because
 //! they do not follow the rules in `deploy/docs/clients.md` ("Values in JSON").
 //!
-//! **Invariant:** this module is pure. The format of a value depends on its Spark type, never on its Arrow type.
+//! **Invariant:** this module is pure. The format of a value follows its Spark type, where Spark's types share an Arrow type.
 
 mod calendar;
 mod cells;

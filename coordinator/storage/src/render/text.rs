@@ -3,7 +3,6 @@
 //! **Invariant:** the output is always valid UTF-8 and valid JSON, although strings in Spark can have any bytes
 //! (`cast(X'ff' as string)`).
 
-use std::borrow::Cow;
 use std::fmt::Debug;
 use std::io::Write;
 
@@ -12,32 +11,8 @@ use base64::prelude::BASE64_STANDARD;
 
 /// Writes bytes as a JSON string. Invalid UTF-8 becomes U+FFFD.
 pub(super) fn write_string(out: &mut Vec<u8>, bytes: &[u8]) {
-    let text = String::from_utf8_lossy(bytes);
-    let bytes = text.as_bytes();
-    out.push(b'"');
-    let mut plain = 0;
-    for (at, byte) in bytes.iter().enumerate() {
-        let Some(escape) = escape(*byte) else {
-            continue;
-        };
-        out.extend_from_slice(bytes.get(plain..at).unwrap_or_default());
-        out.extend_from_slice(escape.as_bytes());
-        plain = at + 1;
-    }
-    out.extend_from_slice(bytes.get(plain..).unwrap_or_default());
-    out.push(b'"');
-}
-
-fn escape(byte: u8) -> Option<Cow<'static, str>> {
-    Some(match byte {
-        b'"' => "\\\"".into(),
-        b'\\' => "\\\\".into(),
-        b'\n' => "\\n".into(),
-        b'\r' => "\\r".into(),
-        b'\t' => "\\t".into(),
-        0..0x20 => format!("\\u{byte:04x}").into(),
-        _ => return None,
-    })
+    // Writing to a vector cannot fail.
+    let _ = serde_json::to_writer(out, &*String::from_utf8_lossy(bytes));
 }
 
 /// Appends bytes in base64.

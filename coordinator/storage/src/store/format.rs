@@ -14,6 +14,7 @@
 //!
 //! **Invariant:** this module never accesses a file.
 
+use bytes::Buf as _;
 use libra_proto::types::{Epoch, JobId};
 use thiserror::Error;
 
@@ -83,12 +84,12 @@ impl Head {
     /// Reads a head. `None` if the bytes are not a valid head.
     pub(crate) fn parse(bytes: &[u8; HEAD_LEN]) -> Option<Self> {
         let mut rest = bytes.as_slice();
-        let length = u64::from(u32::from_le_bytes(take(&mut rest)?));
-        let crc = u32::from_le_bytes(take(&mut rest)?);
-        let kind = Kind::from_code(u8::from_le_bytes(take(&mut rest)?))?;
-        let id_len = u16::from_le_bytes(take(&mut rest)?);
-        let rows = u64::from_le_bytes(take(&mut rest)?);
-        let start = u64::from_le_bytes(take(&mut rest)?);
+        let length = u64::from(rest.try_get_u32_le().ok()?);
+        let crc = rest.try_get_u32_le().ok()?;
+        let kind = Kind::from_code(rest.try_get_u8().ok()?)?;
+        let id_len = rest.try_get_u16_le().ok()?;
+        let rows = rest.try_get_u64_le().ok()?;
+        let start = rest.try_get_u64_le().ok()?;
         let payload_len = length.checked_sub(FIXED_LEN as u64 + u64::from(id_len))?;
         Some(Self {
             kind,
@@ -109,12 +110,6 @@ impl Head {
     pub(crate) fn payload_at(&self) -> u64 {
         HEAD_LEN as u64 + self.id_len as u64
     }
-}
-
-fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
-    let (taken, left) = rest.split_first_chunk::<N>()?;
-    *rest = left;
-    Some(*taken)
 }
 
 /// A response is too long for a record.
@@ -200,14 +195,13 @@ pub enum BadHeader {
 
 /// Checks that a header belongs to the file of this job and epoch.
 pub(crate) fn check_header(header: &[u8], job: JobId, epoch: Epoch) -> Result<(), BadHeader> {
-    let mut rest = header;
-    let mut read = || {
-        let magic: [u8; 8] = take(&mut rest)?;
-        let version = u32::from_le_bytes(take(&mut rest)?);
-        let job = u64::from_le_bytes(take(&mut rest)?);
-        let epoch = u64::from_le_bytes(take(&mut rest)?);
-        let crc = u32::from_le_bytes(take(&mut rest)?);
-        let whole = &magic == MAGIC && crc32fast::hash(header.get(..header.len() - 4)?) == crc;
+    let read = || {
+        let mut rest = header.strip_prefix(MAGIC)?;
+        let version = rest.try_get_u32_le().ok()?;
+        let job = rest.try_get_u64_le().ok()?;
+        let epoch = rest.try_get_u64_le().ok()?;
+        let crc = rest.try_get_u32_le().ok()?;
+        let whole = crc32fast::hash(header.get(..header.len() - 4)?) == crc;
         whole.then_some((version, JobId(job), Epoch(epoch)))
     };
     let found = read().ok_or(BadHeader::Damaged)?;
