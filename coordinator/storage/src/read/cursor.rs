@@ -99,7 +99,8 @@ impl Cursor {
     ) -> Result<(u64, Option<StoredBatch>), ReadError> {
         let (bytes, head) = self.head(at)?;
         let valid_rows = self.sealed.rows.saturating_sub(head.start).min(head.rows);
-        let counts = valid_rows > 0 || head.rows == 0;
+        // While a result grows, the rows of a batch are not valid before its last piece. Its other pieces are needed then.
+        let counts = valid_rows > 0 || head.rows == 0 || head.kind == Kind::Chunk;
         let is_data = matches!(head.kind, Kind::Batch | Kind::Chunk);
         if !is_data || !counts || !wanted(&head) {
             return Ok((head.record_len(), None));

@@ -526,3 +526,27 @@ fn streams_cut_anywhere_are_refused_or_shorter_but_never_panic() {
         assert!(!whole || length >= data.len() - 8, "{length}");
     }
 }
+
+#[tokio::test]
+async fn a_growing_download_joins_pieces_that_arrive_one_by_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store(dir.path(), UNLIMITED).await;
+    let mut writer = store.writer(JOB, EPOCH).await.unwrap();
+    writer.append("schema", schema(columns())).await.unwrap();
+    let mut download =
+        GrowingDownload::new(store.clone(), JOB, DownloadFormat::Lines(LineFormat::Csv));
+    let mut following = store.follow(JOB, download.position()).await;
+    let mut chunks = Vec::new();
+    for (id, piece) in in_pieces(batch(0, 5, None), 100).into_iter().enumerate() {
+        writer.append(&id.to_string(), piece).await.unwrap();
+        let segment = following.next().await.unwrap().unwrap();
+        chunks.extend(download.take(segment).unwrap());
+    }
+    writer.append("end", ResultPart::Complete).await.unwrap();
+    let manifest = writer.seal().await.unwrap();
+    let reader = store.reader(JOB, &manifest).await.unwrap();
+    assert_eq!(
+        String::from_utf8(chunks.concat()).unwrap(),
+        csv(&reader, 0, None).await
+    );
+}
