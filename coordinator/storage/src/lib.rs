@@ -42,7 +42,7 @@ pub use read::{
 pub use read::{LineFormat, MAX_SHEET_ROWS, Page, ReadError, ResultReader};
 pub use render::{Column, RenderOptions};
 pub use replicate::CopyError;
-pub(crate) use replicate::{IncomingCopy, ReceiveError};
+pub(crate) use replicate::IncomingCopy;
 pub use store::cache::file_id;
 pub use store::growth::Segment;
 pub use store::{Disk, Threads};

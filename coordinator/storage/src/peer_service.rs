@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, TryStreamExt as _, stream};
+use libra_actors::ports::StoreError;
 use libra_proto::peer::peer_server::{Peer, PeerServer};
 use libra_proto::peer::store_result_request::Kind;
 use libra_proto::peer::{
@@ -27,7 +28,7 @@ use crate::files::BatchFileKey;
 use crate::history::History;
 use crate::live::LiveStatuses;
 use crate::peer::{PeerIdentity, updates};
-use crate::{IncomingCopy, OutgoingFile, ReadError, ReceiveError, ResultStore, Segment};
+use crate::{IncomingCopy, OutgoingFile, ReadError, ResultStore, Segment};
 
 /// Timeout for opening a file for another node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -247,14 +248,10 @@ fn response_of(segment: Segment) -> FollowResultResponse {
 }
 
 fn unavailable(error: impl Error) -> Status {
-    Status::unavailable(with_cause(&error))
-}
-
-fn with_cause(error: &impl Error) -> String {
-    match error.source() {
+    Status::unavailable(match error.source() {
         Some(cause) => format!("{error}: {cause}"),
         None => error.to_string(),
-    }
+    })
 }
 
 fn missing(what: &str) -> Status {
@@ -298,14 +295,10 @@ fn copy_responses(
     first.chain(rest)
 }
 
-fn refused_copy(error: ReceiveError) -> Status {
-    let message = with_cause(&error);
+fn refused_copy(error: StoreError) -> Status {
     match error {
-        ReceiveError::Superseded { .. } => Status::aborted(message),
-        ReceiveError::Fault { .. } => Status::failed_precondition(message),
-        ReceiveError::Busy { .. } | ReceiveError::Interrupted { .. } => {
-            Status::unavailable(message)
-        }
+        StoreError::Superseded { .. } => Status::aborted(error.to_string()),
+        _ => unavailable(error),
     }
 }
 

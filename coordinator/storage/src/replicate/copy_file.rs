@@ -2,7 +2,7 @@
 //! may block.
 //!
 //! **Invariant:** bytes are only appended if all earlier bytes are the same as in the owner's file. After a failed
-//! write or sync, the file accepts no more data.
+//! write or sync, the caller must drop the file.
 
 use std::fs::File;
 use std::io;
@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use libra_proto::peer::{AppendCopy, CopyLength};
 use libra_proto::types::{Epoch, JobId};
-use thiserror::Error;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::frames::Frames;
@@ -23,22 +22,6 @@ use crate::store::scan::{self, Stop};
 
 /// Number of received bytes after which a copy is synced to disk even if the owner does not request this.
 const SYNC_AFTER_BYTES: u64 = 4 << 20;
-
-/// Why bytes cannot be appended to a copy.
-#[derive(Debug, Error)]
-pub enum CopyFault {
-    #[error("{0}")]
-    Io(#[from] io::Error),
-    /// The bytes do not directly follow those in the copy.
-    #[error("the copy has {length} bytes of hash {hash:016x}; these follow {offset} others")]
-    Misplaced { length: u64, hash: u64, offset: u64 },
-    /// The file belongs to another result.
-    #[error("{0}")]
-    Header(#[from] BadHeader),
-    /// An earlier call failed.
-    #[error("an earlier write of the copy failed")]
-    Broken,
-}
 
 /// A copy that is open for appending.
 pub(crate) struct CopyFile {
@@ -52,7 +35,6 @@ pub(crate) struct CopyFile {
     unsynced: u64,
     pages: Arc<Pages>,
     tracked: TrackedFile,
-    broken: bool,
 }
 
 impl CopyFile {
@@ -63,13 +45,13 @@ impl CopyFile {
         job: JobId,
         epoch: Epoch,
         pages: &Arc<Pages>,
-    ) -> Result<Option<Self>, CopyFault> {
+    ) -> io::Result<Option<Self>> {
         let Some(file) = names::lock(path)? else {
             return Ok(None);
         };
         let scanned = scan::scan(&file, job, epoch, drop)?;
         if let Some(Stop::Header(foreign @ BadHeader::Foreign { .. })) = scanned.stop {
-            return Err(foreign.into());
+            return Err(io::Error::other(foreign));
         }
         if scanned.len > scanned.valid {
             file.set_len(scanned.valid)?;
@@ -87,7 +69,6 @@ impl CopyFile {
             unsynced: 0,
             pages: Arc::clone(pages),
             tracked: TrackedFile::default(),
-            broken: false,
         }))
     }
 
@@ -103,10 +84,7 @@ impl CopyFile {
     }
 
     /// Appends bytes to the copy. If they were synced to disk, returns the new durable length, else `None`.
-    pub(super) fn append(&mut self, append: &AppendCopy) -> Result<Option<CopyLength>, CopyFault> {
-        if std::mem::replace(&mut self.broken, true) {
-            return Err(CopyFault::Broken);
-        }
+    pub(super) fn append(&mut self, append: &AppendCopy) -> io::Result<Option<CopyLength>> {
         if append.restart && append.offset == 0 {
             self.file.set_len(0)?;
             (self.len, self.hash, self.frames) = (0, Xxh3::new(), Frames::at(0));
@@ -125,22 +103,21 @@ impl CopyFile {
             self.file.sync_data()?;
             self.unsynced = 0;
         }
-        self.broken = false;
         Ok(due.then(|| self.copied()))
     }
 
-    fn check(&self, append: &AppendCopy) -> Result<(), CopyFault> {
+    fn check(&self, append: &AppendCopy) -> io::Result<()> {
         let hash = self.hash.digest();
         if append.offset != self.len || append.hash != hash {
-            return Err(CopyFault::Misplaced {
-                length: self.len,
-                hash,
-                offset: append.offset,
-            });
+            return Err(io::Error::other(format!(
+                "the copy has {} bytes of hash {hash:016x}; these follow {} others",
+                self.len, append.offset
+            )));
         }
         if self.len == 0 && !append.data.is_empty() {
             let header = append.data.get(..HEADER_LEN as usize);
-            format::check_header(header.unwrap_or_default(), self.job, self.epoch)?;
+            format::check_header(header.unwrap_or_default(), self.job, self.epoch)
+                .map_err(io::Error::other)?;
         }
         Ok(())
     }

@@ -21,5 +21,5 @@ mod set;
 mod tests;
 
 pub use fetch::CopyError;
-pub(crate) use receive::{IncomingCopy, ReceiveError};
+pub(crate) use receive::IncomingCopy;
 pub(crate) use set::Copies;

@@ -6,34 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use libra_actors::ports::StoreError;
 use libra_proto::peer::{AppendCopy, CopyLength, FileId};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{Epoch, JobId};
-use thiserror::Error;
 
-use super::copy_file::{CopyFault, CopyFile};
+use super::copy_file::CopyFile;
 use crate::store::ResultStore;
 
 /// How long to wait until an earlier writer closes the same copy.
 const BUSY_LIMIT: Duration = Duration::from_millis(800);
 const BUSY_POLL: Duration = Duration::from_millis(20);
-
-/// A copy of a result cannot be received.
-#[derive(Debug, Error)]
-pub enum ReceiveError {
-    /// A newer epoch of the result is known.
-    #[error("{job} is written in a newer epoch than {epoch}")]
-    Superseded { job: JobId, epoch: Epoch },
-    /// Another writer has the file open.
-    #[error("another writer has the copy of {job}")]
-    Busy { job: JobId },
-    /// The bytes cannot be appended.
-    #[error("copy of the result of {job}")]
-    Fault { job: JobId, source: CopyFault },
-    /// A file operation was interrupted.
-    #[error("copy of the result of {job}: {cause}")]
-    Interrupted { job: JobId, cause: String },
-}
 
 pub(crate) struct IncomingCopy {
     store: ResultStore,
@@ -49,23 +32,23 @@ impl ResultStore {
         &self,
         job: JobId,
         epoch: Epoch,
-    ) -> Result<(IncomingCopy, CopyLength), ReceiveError> {
+    ) -> Result<(IncomingCopy, CopyLength), StoreError> {
         self.supersede(job, epoch).await?;
         let opening = async {
             loop {
                 let path = self.path(job, epoch);
                 let pages = Arc::clone(self.pages());
                 let open = move || CopyFile::open(&path, job, epoch, &pages);
-                let opened = self.writes().run(open).await;
-                let opened = opened.map_err(|error| interrupted(job, &error))?;
-                match opened.map_err(|source| ReceiveError::Fault { job, source })? {
+                let opened = self.writes().run(open).await.flatten();
+                match opened.map_err(|error| StoreError::io(job, error))? {
                     Some(file) => return Ok(Box::new(file)),
                     None => tokio::time::sleep(BUSY_POLL).await,
                 }
             }
         };
         let opened = tokio::time::timeout(BUSY_LIMIT, opening).await;
-        let file = opened.unwrap_or(Err(ReceiveError::Busy { job }))?;
+        let file =
+            opened.unwrap_or_else(|_| Err(StoreError::io(job, "another writer has the copy")))?;
         let copied = file.copied();
         let receiving = IncomingCopy {
             store: self.clone(),
@@ -81,31 +64,24 @@ impl ResultStore {
     ///
     /// # Errors
     /// When a newer epoch is known, or the disk fails.
-    pub async fn find(&self, job: JobId, epoch: Epoch) -> Result<Option<FileId>, ReceiveError> {
+    pub async fn find(&self, job: JobId, epoch: Epoch) -> Result<Option<FileId>, StoreError> {
         self.supersede(job, epoch).await?;
         let found = self.longest(job, epoch).await;
-        found.map_err(|error| interrupted(job, &error))
+        found.map_err(|error| StoreError::io(job, error))
     }
 
     /// From now on, refuses writers of epochs older than `epoch`.
     ///
     /// Tests can switch this check off ([`Safety::EpochCheck`]): then writers of older epochs are accepted.
-    async fn supersede(&self, job: JobId, epoch: Epoch) -> Result<(), ReceiveError> {
+    async fn supersede(&self, job: JobId, epoch: Epoch) -> Result<(), StoreError> {
         let stored = self.epochs(job).await;
-        let stored = stored.map_err(|error| interrupted(job, &error))?;
+        let stored = stored.map_err(|error| StoreError::io(job, error))?;
         let newer = stored.into_iter().any(|stored| stored > epoch);
         let newer = newer && !safety::is_off(Safety::EpochCheck);
         if newer || !self.fence().accept_only_from(job, epoch) {
-            return Err(ReceiveError::Superseded { job, epoch });
+            return Err(StoreError::Superseded { job, epoch });
         }
         Ok(())
-    }
-}
-
-fn interrupted(job: JobId, error: &impl ToString) -> ReceiveError {
-    ReceiveError::Interrupted {
-        job,
-        cause: error.to_string(),
     }
 }
 
@@ -115,22 +91,20 @@ impl IncomingCopy {
     pub(crate) async fn append(
         &mut self,
         append: AppendCopy,
-    ) -> Result<Option<CopyLength>, ReceiveError> {
+    ) -> Result<Option<CopyLength>, StoreError> {
         let (job, epoch) = (self.job, self.epoch);
         if !self.store.fence().accepts(job, epoch) {
-            return Err(ReceiveError::Superseded { job, epoch });
+            return Err(StoreError::Superseded { job, epoch });
         }
         let bytes = append.data.len() as u64;
-        let fault = |source| ReceiveError::Fault { job, source };
-        let mut file = self.file.take().ok_or_else(|| fault(CopyFault::Broken))?;
-        let work = move || {
-            let outcome = file.append(&append);
-            (file, outcome)
-        };
-        let done = self.store.writes().run(work).await;
-        let (file, outcome) = done.map_err(|error| interrupted(job, &error))?;
+        let broken = || StoreError::io(job, "an earlier write of the copy failed");
+        let mut file = self.file.take().ok_or_else(broken)?;
+        // After an error the file is dropped, so it accepts no more data.
+        let work = move || file.append(&append).map(|copied| (file, copied));
+        let done = self.store.writes().run(work).await.flatten();
+        let (file, copied) = done.map_err(|error| StoreError::io(job, error))?;
         self.file = Some(file);
         self.store.metrics().copied.inc_by(bytes);
-        outcome.map_err(fault)
+        Ok(copied)
     }
 }

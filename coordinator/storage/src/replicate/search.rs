@@ -16,7 +16,7 @@ use libra_proto::peer::FileId;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{CopyError, ReceiveError};
+use super::CopyError;
 use crate::peer::{PeerError, Peers};
 use crate::store::format::HEADER_LEN;
 use crate::store::{ResultStore, names, scan};
@@ -49,12 +49,7 @@ impl ResultStore {
         epoch: Epoch,
         nodes: &[NodeId],
     ) -> Result<(), StoreError> {
-        let here = self.find(job, epoch).await.map_err(|error| match error {
-            ReceiveError::Superseded { job, epoch } => StoreError::Superseded { job, epoch },
-            ReceiveError::Busy { .. }
-            | ReceiveError::Fault { .. }
-            | ReceiveError::Interrupted { .. } => StoreError::io(job, error),
-        })?;
+        let here = self.find(job, epoch).await?;
         let here = here.map(|file| StoredCopy { node: None, file });
         let mut found: Vec<StoredCopy> = here.into_iter().collect();
         if let Some(peers) = self.peers() {

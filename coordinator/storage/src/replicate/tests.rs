@@ -245,10 +245,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
     // After a restart, a node still refuses the old writer because of the newer writer's file.
     nodes[2].store.fence().forget(JOB);
     let late = nodes[2].store.receive(JOB, ONE).await;
-    assert!(matches!(
-        late.err(),
-        Some(super::ReceiveError::Superseded { .. })
-    ));
+    assert!(matches!(late.err(), Some(StoreError::Superseded { .. })));
 }
 
 #[tokio::test]
