@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use libra_doctor::{Clock, Reply};
 use libra_proto::peer::checkups_client::CheckupsClient;
-use libra_proto::peer::checkups_server::{Checkups, CheckupsServer};
+use libra_proto::peer::checkups_server::Checkups;
 use libra_proto::peer::{CheckNodeRequest, CheckNodeResponse};
 use libra_proto::types::NodeId;
 use libra_raft::Sender;
@@ -22,13 +22,6 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct CheckupService {
     pub(crate) peer_identity: PeerIdentity,
     pub(crate) cluster: Arc<ClusterService>,
-}
-
-impl CheckupService {
-    /// The service in the form that a tonic server takes.
-    pub(crate) fn into_server(self) -> CheckupsServer<Self> {
-        CheckupsServer::new(self)
-    }
 }
 
 #[tonic::async_trait]

@@ -11,6 +11,7 @@ use libra_admin::{AdminService, HOPS, report_not_ready, serve_health};
 use libra_config::Port;
 use libra_front::tls::{Connections, Peer};
 use libra_front::{PortServer, serve_grpc};
+use libra_proto::peer::checkups_server::CheckupsServer;
 use libra_raft::{RaftService, Sender};
 use libra_service::{ClusterService, Core};
 use libra_storage::PeerService;
@@ -70,7 +71,7 @@ pub(crate) fn start(
     let raft = InterceptedService::new(services.raft, nodes_only);
     let peer = InterceptedService::new(services.peer.into_server(), nodes_only);
     let leases = InterceptedService::new(services.leases.into_server(), nodes_only);
-    let checkups = InterceptedService::new(services.checkups.into_server(), nodes_only);
+    let checkups = InterceptedService::new(CheckupsServer::new(services.checkups), nodes_only);
     let internal = Routes::new(health_server.clone())
         .add_service(Traced(raft))
         .add_service(Traced(peer))

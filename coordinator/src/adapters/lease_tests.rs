@@ -7,7 +7,6 @@ use libra_storage::peer::{PeerIdentity, PeerOptions};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use super::super::RegisteredNodes;
 use super::*;
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -48,10 +47,7 @@ impl SingleNode {
         let context = RenewalContext {
             handle: node.handle(),
             registry: registry.clone(),
-            peers: Peers::new(
-                PeerOptions::new(peer_identity),
-                RegisteredNodes::new(node.handle()),
-            ),
+            peers: Peers::new(PeerOptions::new(peer_identity), node.handle()),
             leases: NodeLeases::new(node.handle()),
             identity: identity.clone(),
             endpoints: Endpoints::new(

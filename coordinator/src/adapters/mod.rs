@@ -2,8 +2,6 @@
 //!
 //! **Invariant:** these implementations decide nothing: they forward calls and translate the results.
 
-mod directory;
 mod lease;
 
-pub use directory::RegisteredNodes;
 pub(crate) use lease::{RaftLease, RenewalContext};

@@ -8,7 +8,7 @@ use libra_proto::registry::StatementRecord;
 use libra_proto::trace::TraceContext;
 use libra_proto::types::JobId;
 
-use crate::telemetry::traces::{self, FinishedSpan};
+use crate::telemetry::traces::record_queue_time;
 
 /// Log target of these lines, so that `libra.log.level` can exclude them.
 const TARGET: &str = "libra::statement";
@@ -48,15 +48,4 @@ pub(super) fn log(kind: &Kind, statement: &StatementRecord, epoch: u64, log_inde
 /// Whether the statement started without waiting: one command has accepted and started it.
 fn starts_at_once(statement: &StatementRecord) -> bool {
     statement.started_at_ms != 0 && statement.started_at_ms == statement.submitted_at_ms
-}
-
-fn record_queue_time(trace: &TraceContext, statement: &StatementRecord) {
-    let job_id = JobId(statement.job).to_string();
-    let span = FinishedSpan {
-        name: "statement.queue",
-        from_ms: statement.submitted_at_ms,
-        to_ms: statement.started_at_ms,
-        fields: &[("job_id", &job_id), ("pool", &statement.pool)],
-    };
-    traces::record(trace, &span);
 }

@@ -19,7 +19,7 @@ use libra_storage::{PeerService, ResultStore, Threads};
 use tokio_util::sync::CancellationToken;
 
 use super::{Environment, RunError, options};
-use crate::adapters::{RegisteredNodes, RenewalContext};
+use crate::adapters::RenewalContext;
 use crate::background::{PortProbe, Probes};
 use crate::checkups::CheckupService;
 use crate::grpc::Services;
@@ -92,7 +92,7 @@ impl Parts {
             dial: Arc::clone(&environment.to_nodes),
             ..PeerOptions::new(peer_identity.clone())
         };
-        let peers = Peers::new(options, RegisteredNodes::new(raft.clone()));
+        let peers = Peers::new(options, raft.clone());
         results.set_peers(peers.clone());
         results.set_replica_registry(Arc::new(registry.clone()));
         let launcher = environment.launcher.clone();

@@ -3,7 +3,9 @@
 use std::sync::OnceLock;
 use std::time::{Duration, UNIX_EPOCH};
 
+use libra_proto::registry::StatementRecord;
 use libra_proto::trace::TraceContext;
+use libra_proto::types::JobId;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::{Span as _, Tracer as _};
 use opentelemetry_sdk::trace::SdkTracer;
@@ -17,24 +19,18 @@ pub(super) fn set_tracer(tracer: SdkTracer) {
     let _ = TRACER.set(tracer);
 }
 
-/// A span that has ended. Times are milliseconds since the Unix epoch, by the registry's clock.
-pub(crate) struct FinishedSpan<'a> {
-    pub(crate) name: &'static str,
-    pub(crate) from_ms: u64,
-    pub(crate) to_ms: u64,
-    pub(crate) fields: &'a [(&'static str, &'a str)],
-}
-
-/// Records the span as a child of `parent`, if traces are exported.
-pub(crate) fn record(parent: &TraceContext, finished: &FinishedSpan<'_>) {
+/// Records the time that a statement was queued as a child of `parent`, if traces are exported.
+pub(crate) fn record_queue_time(parent: &TraceContext, statement: &StatementRecord) {
     let Some(tracer) = TRACER.get() else { return };
     let at = |ms| UNIX_EPOCH + Duration::from_millis(ms);
-    let fields = finished.fields.iter();
-    let fields = fields.map(|(name, value)| KeyValue::new(*name, (*value).to_owned()));
+    let fields = [
+        KeyValue::new("job_id", JobId(statement.job).to_string()),
+        KeyValue::new("pool", statement.pool.clone()),
+    ];
     let mut span = tracer
-        .span_builder(finished.name)
-        .with_start_time(at(finished.from_ms))
+        .span_builder("statement.queue")
+        .with_start_time(at(statement.submitted_at_ms))
         .with_attributes(fields)
         .start_with_context(tracer, &parent_context(parent));
-    span.end_with_timestamp(at(finished.to_ms));
+    span.end_with_timestamp(at(statement.started_at_ms));
 }

@@ -35,7 +35,7 @@ use tracing_subscriber::layer::Layer;
 use tracing_subscriber::registry::LookupSpan;
 
 pub(crate) use calls::Traced;
-pub(crate) use finished::{FinishedSpan, record};
+pub(crate) use finished::record_queue_time;
 
 /// Maximum number of spans that wait to be sent. Further spans are dropped.
 const MAX_QUEUED_SPANS: usize = 8192;

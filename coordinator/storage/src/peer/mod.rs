@@ -17,7 +17,9 @@ mod relay;
 #[cfg(test)]
 mod tests;
 
+use libra_proto::registry::{NodeRecord, NodeState};
 use libra_proto::types::NodeId;
+use libra_raft::Handle;
 
 pub use calls::PeerIdentity;
 pub(crate) use channels::next_within;
@@ -44,4 +46,24 @@ pub trait PeerDirectory: Send + Sync + 'static {
 
     /// All nodes that are not known to be down, including this node.
     fn nodes(&self) -> Vec<PeerNode>;
+}
+
+/// The registered nodes, from this node's copy of the registry.
+impl PeerDirectory for Handle {
+    fn node(&self, id: NodeId) -> Option<PeerNode> {
+        self.view(|registry| registry.node(id).map(peer))
+    }
+
+    fn nodes(&self) -> Vec<PeerNode> {
+        let alive = |node: &&NodeRecord| node.state() != NodeState::Down;
+        self.view(|registry| registry.nodes().filter(alive).map(peer).collect())
+    }
+}
+
+fn peer(node: &NodeRecord) -> PeerNode {
+    PeerNode {
+        node_id: NodeId(node.node_id),
+        address: node.grpc.clone(),
+        store_uuid: node.store_uuid.clone(),
+    }
 }
