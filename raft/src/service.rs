@@ -22,7 +22,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::error::{ProposeError, ReadError};
+use crate::error::ProposeError;
 use crate::handle::Inner;
 use crate::network::forward::Attempt;
 use crate::network::snapshot_receive::{self, SnapshotInfo};
@@ -336,19 +336,12 @@ impl RaftRpc for Service {
         &self,
         request: Request<wire::ReadIndexRequest>,
     ) -> Result<Response<wire::ReadIndexResponse>, Status> {
-        use wire::read_index_response::Result as Answer;
         let sender = Sender::of(&request);
         let request = request.into_inner();
         let inner = self.addressed(sender, request.envelope.as_ref())?;
         let deadline = deadline(request.timeout_ms, inner.limit);
-        let answer = match inner.read_here(deadline).await {
-            Ok(Attempt::Answer(index)) => Answer::Index(index),
-            Ok(Attempt::NotLeading(_)) => Answer::NotLeader(inner.leader_to_wire()),
-            Err(ReadError::TimedOut { .. }) => Answer::TimedOut(wire::TimedOut {}),
-            Err(ReadError::Stopped) => Answer::Stopped(wire::Stopped {}),
-        };
-        let result = Some(answer);
-        Ok(Response::new(wire::ReadIndexResponse { result }))
+        let index = inner.read_here(deadline).await.ok().flatten();
+        Ok(Response::new(wire::ReadIndexResponse { index }))
     }
 
     async fn change_members(

@@ -48,7 +48,6 @@ pub(crate) type Unreachable = openraft::errors::Unreachable<TypeConfig>;
 pub(crate) type NetworkError = openraft::errors::NetworkError<TypeConfig>;
 pub(crate) type Timeout = openraft::errors::Timeout<TypeConfig>;
 pub(crate) type ChangeMembers = openraft::ChangeMembers<u64, Peer>;
-pub(crate) type ForwardToLeader = openraft::errors::ForwardToLeader<TypeConfig>;
 pub(crate) type Fatal = openraft::errors::Fatal<TypeConfig>;
 pub(crate) type ClientWriteError = openraft::errors::ClientWriteError<TypeConfig>;
 

@@ -12,7 +12,6 @@ use openraft::{Instant as _, ServerState};
 use tokio::time::Instant;
 
 use super::Inner;
-use crate::network::forward::Attempt;
 use crate::type_config::RaftMetrics;
 
 /// Pause before a new leader requests a read index again. Without the pause, the leader would repeat the request all
@@ -109,7 +108,7 @@ fn is_quorum_alone(metrics: &RaftMetrics) -> bool {
 /// earlier terms are applied. Returns false if that fails.
 async fn has_caught_up(inner: &Inner, term: u64) -> bool {
     let deadline = Instant::now() + inner.lease;
-    let Ok(Attempt::Answer(index)) = inner.read_here(deadline).await else {
+    let Ok(Some(index)) = inner.read_here(deadline).await else {
         return false;
     };
     // After a start, applying the log can take longer than a lease. Then the caller tries again.

@@ -37,7 +37,7 @@ use crate::store::state_machine::SharedRegistry;
 use crate::store::stats::LogStats;
 use crate::store::{Raft, SyncTimes};
 use crate::succession::{Predecessor, Succession};
-use crate::type_config::{ForwardToLeader, LogId, RaftMetrics};
+use crate::type_config::{LogId, RaftMetrics};
 
 pub(crate) use leader_contact::LeaderContact;
 pub(crate) use leadership::{led_term, watch_leadership};
@@ -135,11 +135,6 @@ impl Inner {
     pub(crate) fn is_initialised(&self) -> bool {
         let metrics = self.raft.metrics();
         self.had_log || metrics.borrow_watched().last_log_index.is_some()
-    }
-
-    fn detour(&self, forward: &ForwardToLeader) -> Option<NodeId> {
-        let leader = forward.leader_id.map(NodeId);
-        leader.filter(|leader| *leader != self.me())
     }
 
     async fn wait_applied_by(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {

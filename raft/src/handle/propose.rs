@@ -221,7 +221,9 @@ impl Inner {
     ) -> Result<Option<NodeId>, ProposeError> {
         match error {
             // Nothing was appended to the log.
-            ClientWriteError::ForwardToLeader(forward) => Ok(self.detour(&forward)),
+            ClientWriteError::ForwardToLeader(forward) => {
+                Ok(forward.leader_id.map(NodeId).filter(|it| *it != self.me()))
+            }
             ClientWriteError::LogEntryDiscarded(_)
             | ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::PreconditionFailed(_) => Err(ProposeError::unknown(error)),

@@ -11,13 +11,13 @@ use futures::future::BoxFuture;
 use libra_proto::safety::{self, Safety};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::errors::RaftError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Duration, Instant, timeout_at};
 
 use super::{Handle, Inner, pause};
 use crate::error::ReadError;
-use crate::network::forward::{self, Attempt};
+use crate::network::forward;
 use crate::network::peers::Peers;
 use crate::registry::Registry;
 use crate::type_config::MetricsReceiver;
@@ -144,10 +144,7 @@ impl Handle {
                 }
                 let index = match inner.other_leader() {
                     Some(_) => inner.reads.ask(deadline).await,
-                    None => match inner.read_here(deadline).await? {
-                        Attempt::Answer(index) => Some(index),
-                        Attempt::NotLeading(_) => None,
-                    },
+                    None => inner.read_here(deadline).await?,
                 };
                 if let Some(index) = index {
                     return inner.wait_applied_by(index, deadline).await.map(|()| index);
@@ -161,19 +158,15 @@ impl Handle {
 }
 
 impl Inner {
-    /// Confirms with a quorum that this node leads. Returns the log index up to which a reader must wait.
-    pub(crate) async fn read_here(&self, deadline: Instant) -> Result<Attempt<u64>, ReadError> {
+    /// Confirms with a quorum that this node leads. Returns the log index up to which a reader must wait; `None` if this
+    /// node does not lead, or has no quorum.
+    pub(crate) async fn read_here(&self, deadline: Instant) -> Result<Option<u64>, ReadError> {
         let limit = self.limit;
         let attempt = Box::pin(self.raft.get_read_linearizer(ReadPolicy::ReadIndex));
         match timeout_at(deadline, attempt).await {
             Err(_elapsed) => Err(ReadError::TimedOut { limit }),
-            Ok(Ok(linearizer)) => Ok(Attempt::Answer(linearizer.read_log_id().index())),
-            Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-                Ok(Attempt::NotLeading(self.detour(&forward)))
-            }
-            Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) => {
-                Ok(Attempt::NotLeading(None))
-            }
+            Ok(Ok(linearizer)) => Ok(Some(linearizer.read_log_id().index())),
+            Ok(Err(RaftError::APIError(_))) => Ok(None),
             Ok(Err(RaftError::Fatal(_))) => Err(ReadError::Stopped),
         }
     }

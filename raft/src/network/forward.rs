@@ -118,17 +118,13 @@ fn proposed(response: wire::ProposeResponse) -> Result<Attempt<(Applied, u64)>, 
 
 /// Requests a read index from the leader; `None` if the leader has not returned one within `limit`.
 pub(crate) async fn read_index(peers: &Peers, leader: u64, limit: Duration) -> Option<u64> {
-    use wire::read_index_response::Result as Answer;
     let (mut client, envelope) = peers.member(leader, ConnectionKind::Requests).ok()?;
     let request = wire::ReadIndexRequest {
         envelope: Some(envelope),
         timeout_ms: timeout_ms(Instant::now() + limit),
     };
     let answer = timeout(limit, client.read_index(request)).await.ok()?;
-    match answer.ok()?.into_inner().result? {
-        Answer::Index(index) => Some(index),
-        Answer::NotLeader(_) | Answer::TimedOut(_) | Answer::Stopped(_) => None,
-    }
+    answer.ok()?.into_inner().index
 }
 
 /// The leader's response to a requested change of the group.
