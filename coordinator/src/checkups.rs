@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::peer::checkups_server::{Checkups, CheckupsServer};
+use libra_proto::peer::checkups_server::Checkups;
 use libra_proto::peer::{CheckNodeRequest, CheckNodeResponse};
 use libra_raft::Sender;
 use libra_service::{Caller, ClusterService};
@@ -17,13 +17,6 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct CheckupService {
     pub(crate) peer_identity: PeerIdentity,
     pub(crate) cluster: Arc<ClusterService>,
-}
-
-impl CheckupService {
-    /// The service in the form that a tonic server takes.
-    pub(crate) fn into_server(self) -> CheckupsServer<Self> {
-        CheckupsServer::new(self)
-    }
 }
 
 #[tonic::async_trait]

@@ -12,6 +12,7 @@ use openraft::storage::RaftLogStorage;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use tonic::transport::Endpoint;
 
 use crate::error::{FormError, StartError};
 use crate::failure::{spawn, watch_failure};
@@ -20,15 +21,13 @@ use crate::handle::{Handle, Inner, ReadQueue, Writer, serve_reads, watch_leaders
 use crate::membership;
 use crate::network::client::Network;
 use crate::network::command_stream::CommandStream;
-use crate::network::connector::{Connector, Dialer};
+use crate::network::connector::Dial;
 use crate::network::peers::Peers;
 use crate::options::{Options, SnapshotPolicy};
 use crate::service::{self, RaftService};
 use crate::store::Raft;
 use crate::store::backend::StorageBackend;
-use crate::store::snapshot_dir::SnapshotDir;
-use crate::store::state_machine::{SharedRegistry, StateMachine};
-use crate::store::stats::LogStats;
+use crate::store::state_machine::StateMachine;
 use crate::store::{self, Store};
 use crate::succession::Succession;
 
@@ -55,15 +54,14 @@ pub struct Node {
 impl Node {
     /// Starts a node that connects to other nodes over TCP. See [`Node::start_with`].
     pub async fn start(options: Options) -> Result<Self, StartError> {
-        let connector = over_tcp(&options);
-        Self::start_with(options, connector).await
+        Self::start_with(options, Arc::new(Endpoint::connect_lazy)).await
     }
 
     /// Starts a node on its data directory. Returns when the store is open and Raft runs.
     ///
     /// Without peers, the first start creates the directory and forms a group of one. With peers, the node forms a
     /// group with them, or joins an existing group, in the background. For this, other nodes must be able to call the
-    /// node's [`Node::service`]. [`Node::formed`] waits until the node is a member. `connector` connects to other
+    /// node's [`Node::service`]. [`Node::formed`] waits until the node is a member. `dial` connects to other
     /// nodes.
     ///
     /// # Errors
@@ -71,10 +69,7 @@ impl Node {
     ///
     /// # Cancel safety
     /// If the future is dropped, the node can be started again.
-    pub async fn start_with(
-        options: Options,
-        connector: Arc<dyn Connector>,
-    ) -> Result<Self, StartError> {
+    pub async fn start_with(options: Options, dial: Dial) -> Result<Self, StartError> {
         options.validate()?;
         let opened = {
             let options = options.clone();
@@ -82,7 +77,7 @@ impl Node {
             tokio::task::spawn_blocking(move || store::open(&options)).await
         };
         let opened = opened.map_err(|panic| raft_error(&options, &panic))?;
-        Self::run(options, connector, opened?).await
+        Self::run(options, dial, opened?).await
     }
 
     /// Starts a node that stores its log on `backend`. All other files are in the node's data directory.
@@ -90,40 +85,39 @@ impl Node {
         options: Options,
         backend: Arc<dyn StorageBackend>,
     ) -> Result<Self, StartError> {
-        let connector = over_tcp(&options);
-        Self::start_on_with(options, backend, connector).await
+        Self::start_on_with(options, backend, Arc::new(Endpoint::connect_lazy)).await
     }
 
-    /// Like [`Node::start_on`], with a `connector` for connections to other nodes.
+    /// Like [`Node::start_on`], with `dial` for connections to other nodes.
     pub async fn start_on_with(
         options: Options,
         backend: Arc<dyn StorageBackend>,
-        connector: Arc<dyn Connector>,
+        dial: Dial,
     ) -> Result<Self, StartError> {
         options.validate()?;
         let opened = store::open_on(&options, backend)?;
-        Self::run(options, connector, opened).await
+        Self::run(options, dial, opened).await
     }
 
     /// Starts Raft on an open store. An `async fn` is compiled in each crate that awaits it. This function returns a
     /// boxed future, so openraft is compiled only here.
     fn run(
         options: Options,
-        connector: Arc<dyn Connector>,
+        dial: Dial,
         opened: (Store, StateMachine),
     ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Box::pin(Self::start_tasks(options, connector, opened))
+        Box::pin(Self::start_tasks(options, dial, opened))
     }
 
     async fn start_tasks(
         options: Options,
-        connector: Arc<dyn Connector>,
+        dial: Dial,
         (store, state_machine): (Store, StateMachine),
     ) -> Result<Self, StartError> {
         let config = raft_config(&options)?;
         let marker = store.marker.content();
         let had_log = marker.initialised || has_log(&store, &options).await?;
-        let peers = Arc::new(Peers::new(&options, &marker.store_uuid, connector));
+        let peers = Arc::new(Peers::new(&options, &marker.store_uuid, dial));
         let succession = Arc::new(Succession::new(had_log, options.election_max));
         let network = Network::new(Arc::clone(&peers), Arc::clone(&succession));
         let (id, log) = (options.node_id.0, store.log.clone());
@@ -161,18 +155,15 @@ impl Node {
             changing: tokio::sync::Mutex::default(),
             raft,
         });
-        let shortener = LogShortener {
-            raft: inner.raft.clone(),
-            shared: Arc::clone(&store.shared),
-            snapshots: Arc::clone(&store.snapshots),
-            stats: Arc::clone(&store.stats),
-            policy: options.snapshot,
-        };
         let former = FormationTask::new(Arc::clone(&inner), &options);
         let configured = options.peers.keys().copied().collect();
         let fatal = &options.on_fatal;
         let tasks = vec![
-            spawn("log-shortener", fatal, shortener.run()),
+            spawn(
+                "log-shortener",
+                fatal,
+                shorten_log(Arc::clone(&inner), options.snapshot),
+            ),
             spawn(
                 "raft-failure",
                 fatal,
@@ -264,10 +255,6 @@ impl Drop for Node {
     }
 }
 
-fn over_tcp(options: &Options) -> Arc<dyn Connector> {
-    Arc::new(Dialer::tcp(options.election_max))
-}
-
 fn raft_error(options: &Options, error: &impl ToString) -> StartError {
     StartError::Raft {
         path: options.data_dir.clone(),
@@ -282,7 +269,7 @@ pub(crate) fn raft_config(options: &Options) -> Result<Arc<Config>, StartError> 
         heartbeat_interval: millis(options.heartbeat),
         election_timeout_min: millis(options.election_min),
         election_timeout_max: millis(options.election_max),
-        // [`LogShortener`] requests the snapshots and purges the log, so openraft must do neither.
+        // `shorten_log` requests the snapshots and purges the log, so openraft must do neither.
         snapshot_policy: openraft::SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         // A follower that lacks more entries than this needs a snapshot anyway, because the log no longer has the
@@ -334,51 +321,37 @@ async fn form_group_of_one(
 /// Requests a snapshot when the log has grown by a certain number of entries or bytes. Then deletes log entries up to
 /// the *older* of the two kept snapshots. So if the newest snapshot is damaged, the node can recover from the older
 /// snapshot and the log.
-struct LogShortener {
-    raft: Raft,
-    shared: Arc<SharedRegistry>,
-    snapshots: Arc<SnapshotDir>,
-    stats: Arc<LogStats>,
-    policy: SnapshotPolicy,
-}
-
-impl LogShortener {
-    async fn run(self) {
-        let mut applied = self.shared.watch_applied();
-        let mut newest = self.snapshots.watch_newest();
-        // At the start of the node, the whole log counts as written since the last snapshot.
-        let mut bytes_at_snapshot = 0;
-        let (mut covered, mut newest_bytes) = (*newest.borrow(), self.snapshots.newest_bytes());
-        loop {
-            if covered != *newest.borrow() {
-                (covered, newest_bytes) = (*newest.borrow(), self.snapshots.newest_bytes());
-            }
-            let grown_entries = applied.borrow_and_update().saturating_sub(covered);
-            let appended = self.stats.appended();
-            let grown_bytes = appended.saturating_sub(bytes_at_snapshot);
-            let is_long = grown_entries >= self.policy.entries
-                || (grown_bytes >= self.policy.log_bytes && grown_entries > 0);
-            let is_due = is_long && grown_bytes >= newest_bytes / 2;
-            if is_due {
-                newest.mark_unchanged();
-                if self.raft.trigger().snapshot().await.is_err() {
-                    return;
-                }
-                let built = tokio::time::timeout(SNAPSHOT_RETRY_INTERVAL, newest.changed()).await;
-                if matches!(built, Ok(Ok(()))) {
-                    bytes_at_snapshot = appended;
-                    self.purge().await;
-                }
-            } else if applied.changed().await.is_err() {
+async fn shorten_log(inner: Arc<Inner>, policy: SnapshotPolicy) {
+    let mut applied = inner.shared.watch_applied();
+    let mut newest = inner.snapshots.watch_newest();
+    // At the start of the node, the whole log counts as written since the last snapshot.
+    let mut bytes_at_snapshot = 0;
+    let (mut covered, mut newest_bytes) = (*newest.borrow(), inner.snapshots.newest_bytes());
+    loop {
+        if covered != *newest.borrow() {
+            (covered, newest_bytes) = (*newest.borrow(), inner.snapshots.newest_bytes());
+        }
+        let grown_entries = applied.borrow_and_update().saturating_sub(covered);
+        let appended = inner.stats.appended();
+        let grown_bytes = appended.saturating_sub(bytes_at_snapshot);
+        let is_long = grown_entries >= policy.entries
+            || (grown_bytes >= policy.log_bytes && grown_entries > 0);
+        let is_due = is_long && grown_bytes >= newest_bytes / 2;
+        if is_due {
+            newest.mark_unchanged();
+            if inner.raft.trigger().snapshot().await.is_err() {
                 return;
             }
-        }
-    }
-
-    async fn purge(&self) {
-        if let Some(next) = self.snapshots.purgeable().filter(|next| *next > 0) {
-            // The call only fails if Raft has stopped.
-            let _ = self.raft.trigger().purge_log(next - 1).await;
+            let built = tokio::time::timeout(SNAPSHOT_RETRY_INTERVAL, newest.changed()).await;
+            if matches!(built, Ok(Ok(()))) {
+                bytes_at_snapshot = appended;
+                if let Some(next) = inner.snapshots.purgeable().filter(|next| *next > 0) {
+                    // The call only fails if Raft has stopped.
+                    let _ = inner.raft.trigger().purge_log(next - 1).await;
+                }
+            }
+        } else if applied.changed().await.is_err() {
+            return;
         }
     }
 }

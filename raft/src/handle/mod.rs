@@ -37,7 +37,7 @@ use crate::store::state_machine::SharedRegistry;
 use crate::store::stats::LogStats;
 use crate::store::{Raft, SyncTimes};
 use crate::succession::{Predecessor, Succession};
-use crate::type_config::{ForwardToLeader, LogId, RaftMetrics};
+use crate::type_config::{LogId, RaftMetrics};
 
 pub(crate) use leader_contact::LeaderContact;
 pub(crate) use leadership::{led_term, watch_leadership};
@@ -137,11 +137,6 @@ impl Inner {
         self.had_log || metrics.borrow_watched().last_log_index.is_some()
     }
 
-    fn detour(&self, forward: &ForwardToLeader) -> Option<NodeId> {
-        let leader = forward.leader_id.map(NodeId);
-        leader.filter(|leader| *leader != self.me())
-    }
-
     async fn wait_applied_by(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
         let limit = self.limit;
         let mut applied = self.shared.watch_applied();
@@ -211,11 +206,6 @@ impl Handle {
     pub fn predecessor(&self) -> Option<Predecessor> {
         let up = self.inner.started.elapsed();
         self.inner.succession.predecessor(up)
-    }
-
-    /// The state of this node's membership in its Raft group.
-    pub fn formation(&self) -> watch::Receiver<Formation> {
-        self.inner.formation.subscribe()
     }
 
     /// The leader, as far as this node knows. This method is cheap: it never waits for a lock or a disk.

@@ -62,7 +62,6 @@ pub(crate) async fn propose(
     };
     let request = wire::ProposeRequest {
         envelope: Some(envelope),
-        hops: 0,
         command: command.encode_to_vec(),
         timeout_ms: timeout_ms(deadline),
         more: Vec::new(),
@@ -119,17 +118,13 @@ fn proposed(response: wire::ProposeResponse) -> Result<Attempt<(Applied, u64)>, 
 
 /// Requests a read index from the leader; `None` if the leader has not returned one within `limit`.
 pub(crate) async fn read_index(peers: &Peers, leader: u64, limit: Duration) -> Option<u64> {
-    use wire::read_index_response::Result as Answer;
     let (mut client, envelope) = peers.member(leader, ConnectionKind::Requests).ok()?;
     let request = wire::ReadIndexRequest {
         envelope: Some(envelope),
         timeout_ms: timeout_ms(Instant::now() + limit),
     };
     let answer = timeout(limit, client.read_index(request)).await.ok()?;
-    match answer.ok()?.into_inner().result? {
-        Answer::Index(index) => Some(index),
-        Answer::NotLeader(_) | Answer::TimedOut(_) | Answer::Stopped(_) => None,
-    }
+    answer.ok()?.into_inner().index
 }
 
 /// The leader's response to a requested change of the group.
@@ -147,7 +142,6 @@ pub(crate) async fn change_members(
     };
     let request = wire::ChangeMembersRequest {
         envelope: Some(envelope),
-        hops: 0,
         // The leader must answer before this node gives up, so that the leader's reason for a failure arrives.
         timeout_ms: timeout_ms(deadline).saturating_sub(ANSWER_MARGIN_MS),
         change: Some(change),
@@ -197,7 +191,7 @@ pub(crate) async fn join(
     address: &str,
     request: wire::JoinRequest,
     limit: Duration,
-) -> Result<wire::join_response::Result, String> {
+) -> Result<ChangeResponse, String> {
     let mut client = peers
         .at(address, ConnectionKind::Requests)
         .map_err(|error| error.to_string())?;

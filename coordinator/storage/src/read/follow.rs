@@ -6,13 +6,11 @@
 //! **Invariant:** the bytes that a reader gets are exactly the first bytes of the sealed result. After another node
 //! has taken over, this is checked with a hash of all earlier records.
 
-use std::io;
-
+use libra_proto::peer::ReadPosition;
 use libra_proto::types::JobId;
 use tokio::sync::watch;
 
 use super::ReadError;
-use crate::position::ReadPosition;
 use crate::store::ResultStore;
 use crate::store::growth::{Growth, Segment};
 use crate::store::reader::Claim;
@@ -96,7 +94,7 @@ impl Following {
         if growth.end <= at {
             return Ok(None);
         }
-        let is_same = self.position.epoch.0 == growth.epoch;
+        let is_same = self.position.epoch == growth.epoch;
         let segment = match growth.newest_piece(at).filter(|_| is_same) {
             Some(segment) => segment,
             None => {
@@ -104,15 +102,13 @@ impl Following {
                     let is_same = is_same || hash == growth.hash(at)?;
                     is_same.then(|| growth.segment(at)).transpose()
                 };
-                let failed = |cause: String| ReadError::Io { job, cause };
-                let read = self.store.reads().run(read).await;
-                let segment = read.map_err(|error| failed(error.to_string()))?;
-                let segment = segment.map_err(|error: io::Error| failed(error.to_string()))?;
+                let read = self.store.reads().run(read).await.flatten();
+                let segment = read.map_err(|error| ReadError::io(job, error))?;
                 segment.ok_or_else(|| changed(job))?
             }
         };
         self.position.at += segment.byte_len();
-        self.position.epoch = segment.epoch;
+        self.position.epoch = segment.epoch.0;
         Ok(Some(segment))
     }
 }

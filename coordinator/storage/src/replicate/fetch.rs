@@ -3,20 +3,20 @@
 //! **Invariant:** the file gets its final name only after all bytes have arrived, match the requested hash, and are
 //! durable. Less than 2 MiB are in memory.
 
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use libra_proto::peer::{FileId, ReadResultRequest, ReadResultResponse};
-use libra_proto::registry::{Holder, ResultManifest};
+use libra_proto::registry::Holder;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use thiserror::Error;
 use tonic::Streaming;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::peer::{PeerError, next_within};
-use crate::read::{OutgoingFile, ReadError, file_id, open_timeout};
+use crate::read::{OutgoingFile, ReadError, open_timeout};
 use crate::store::format::{self, HEADER_LEN};
 use crate::store::{ResultStore, names};
 
@@ -69,26 +69,15 @@ impl ResultStore {
     ///
     /// # Cancel safety
     /// May be dropped at any time. Then nothing is stored, and the next call starts from the beginning.
-    pub async fn copy_result(
-        &self,
-        job: JobId,
-        manifest: &ResultManifest,
-        from: NodeId,
-    ) -> Result<Holder, CopyError> {
-        self.copy_sealed(file_id(job, manifest), from).await
-    }
-
-    /// Like [`Self::copy_result`], for a file that is given by its id instead of a manifest.
-    pub(crate) async fn copy_sealed(
+    pub(crate) async fn copy_result(
         &self,
         file: FileId,
         from: NodeId,
     ) -> Result<Holder, CopyError> {
-        if self.is_whole(file).await {
-            return Ok(self.holder());
+        if !self.is_here(file).await {
+            self.fetch(file, Some(from), Epoch(file.epoch), false)
+                .await?;
         }
-        self.fetch(file, Some(from), Epoch(file.epoch), false)
-            .await?;
         Ok(self.holder())
     }
 
@@ -118,15 +107,14 @@ impl ResultStore {
         let path = self.path(JobId(file.job), epoch);
         let header = format::encode_header(JobId(file.job), epoch);
         let begin = move || IncomingFile::begin(&path, header);
-        let mut incoming = self.writes().run(begin).await.map_err(io::Error::other)??;
+        let mut incoming = self.writes().run(begin).await??;
         while let Some(bytes) = self.next(&mut source).await? {
             let append = move || incoming.append(&bytes).map(|()| incoming);
-            let appended = self.writes().run(append).await;
-            incoming = appended.map_err(io::Error::other)??;
+            incoming = self.writes().run(append).await??;
         }
         let path = self.path(JobId(file.job), epoch);
         let finish = move || incoming.finish(&path, file);
-        self.writes().run(finish).await.map_err(io::Error::other)?
+        self.writes().run(finish).await?
     }
 
     async fn next(&self, source: &mut Source) -> Result<Option<Bytes>, CopyError> {
@@ -144,12 +132,7 @@ impl ResultStore {
 impl IncomingFile {
     fn begin(path: &Path, header: Vec<u8>) -> io::Result<Self> {
         let part = names::temporary_path(path);
-        let file = names::open_or_create(&part)?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(io::ErrorKind::ResourceBusy.into()),
-            Err(TryLockError::Error(error)) => return Err(error),
-        }
+        let file = names::lock(&part)?.ok_or(io::ErrorKind::ResourceBusy)?;
         file.set_len(0)?;
         Ok(Self {
             part,

@@ -13,11 +13,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use libra_actors::ports::StoreError;
 use libra_proto::peer::FileId;
-use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId, NodeId};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{CopyError, ReceiveError};
+use super::CopyError;
 use crate::peer::{PeerError, Peers};
 use crate::store::format::HEADER_LEN;
 use crate::store::{ResultStore, names, scan};
@@ -50,12 +49,7 @@ impl ResultStore {
         epoch: Epoch,
         nodes: &[NodeId],
     ) -> Result<(), StoreError> {
-        let here = self.find(job, epoch).await.map_err(|error| match error {
-            ReceiveError::Superseded { job, epoch } => StoreError::Superseded { job, epoch },
-            ReceiveError::Busy { .. }
-            | ReceiveError::Fault { .. }
-            | ReceiveError::Interrupted { .. } => StoreError::io(job, error),
-        })?;
+        let here = self.find(job, epoch).await?;
         let here = here.map(|file| StoredCopy { node: None, file });
         let mut found: Vec<StoredCopy> = here.into_iter().collect();
         if let Some(peers) = self.peers() {
@@ -129,25 +123,13 @@ impl ResultStore {
             }
             Ok(longest)
         });
-        longest.await.map_err(io::Error::other)?
+        longest.await?
     }
 
     /// The epochs of all files of a job on this disk.
     pub(super) async fn epochs(&self, job: JobId) -> io::Result<Vec<Epoch>> {
         let dir = self.dir().to_owned();
-        let epochs = self.reads().run(move || names::epochs(&dir, job)).await;
-        epochs.map_err(io::Error::other)?
-    }
-
-    /// Whether this node has the whole sealed file.
-    pub(super) async fn is_whole(&self, file: FileId) -> bool {
-        let manifest = ResultManifest {
-            epoch: file.epoch,
-            file_length: file.length,
-            file_hash: file.hash,
-            ..ResultManifest::default()
-        };
-        self.is_here(JobId(file.job), &manifest).await
+        self.reads().run(move || names::epochs(&dir, job)).await?
     }
 }
 

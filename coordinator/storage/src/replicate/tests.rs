@@ -70,7 +70,7 @@ fn holders(manifest: &ResultManifest) -> Vec<u64> {
 }
 
 fn file_id(manifest: &ResultManifest) -> FileId {
-    crate::read::file_id(JOB, manifest)
+    crate::file_id(JOB, manifest)
 }
 
 /// The bytes of a result file that was written without failures. They do not include the header, which contains the
@@ -245,10 +245,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
     // After a restart, a node still refuses the old writer because of the newer writer's file.
     nodes[2].store.fence().forget(JOB);
     let late = nodes[2].store.receive(JOB, ONE).await;
-    assert!(matches!(
-        late.err(),
-        Some(super::ReceiveError::Superseded { .. })
-    ));
+    assert!(matches!(late.err(), Some(StoreError::Superseded { .. })));
 }
 
 #[tokio::test]
@@ -336,7 +333,7 @@ async fn an_owner_that_dies_anywhere_is_gone_on_with() {
             let back = TestNode::start_in(&directory, 1, UNLIMITED, left, LONG_TIMEOUT).await;
             let holder = back
                 .store
-                .copy_result(JOB, &manifest, NodeId(2))
+                .copy_result(file_id(&manifest), NodeId(2))
                 .await
                 .unwrap();
             assert_eq!(holder.node_id, 1);
@@ -486,7 +483,7 @@ async fn one_more_node_becomes_a_holder() {
     assert!(
         nodes[2]
             .store
-            .copy_result(JOB, &other, NodeId(2))
+            .copy_result(file_id(&other), NodeId(2))
             .await
             .is_err()
     );
