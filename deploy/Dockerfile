@@ -22,7 +22,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && install -D target/release/libra /out/libra \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /out/ca-certificates.crt
 
-# With Spark beside it, for sessions with applications of their own (deploy/docs/launcher.md):
+# With Spark beside it, for sessions with servers of their own (deploy/docs/launcher.md):
 #
 #   docker build -f deploy/Dockerfile --target with-spark -t whereq/libra-with-spark .
 FROM ${SPARK_BASE} AS with-spark

@@ -56,7 +56,7 @@ libra:
     # Idle time after which a session is closed; 0 = never; the shared session is never closed.
     timeout-minutes: 30
   scheduler:
-    # Maximum number of statements that run at once on one Spark endpoint.
+    # Maximum number of statements that run at once on one Spark server.
     slots: 10
     # Maximum number of queued statements in one pool; more are refused with 429.
     max-queued: 10000
@@ -231,7 +231,7 @@ libra:
     # Share of traces that are kept, 0 to 1; a request's traceparent header overrides it.
     sampling-ratio: 1
 spark:
-  # Spark Connect endpoints, for the first start; later changes: `libra admin servers`.
+  # Spark Connect servers, for the first start; later changes: `libra admin servers`.
   remote: ["sc://127.0.0.1:15002"]
   config:
     # FAIR or FIFO between pools.
@@ -240,7 +240,7 @@ spark:
     # spark.scheduler.allocation.file:
     # Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
   catalog:
-    # Hive metastore of all applications that Libra starts, such as thrift://host:9083.
+    # Hive metastore of all servers and batches that Libra starts, such as thrift://host:9083.
     # metastore:
     # Folder or URL of its tables, such as s3://bucket/tables; unset = the default of each Spark.
     # warehouse:
@@ -253,13 +253,13 @@ spark:
     spark-home: /opt/spark
     # Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
     # jar:
-    # Settings of all applications, such as {spark.executor.memory: 2g}.
+    # Settings of all servers and batches, such as {spark.executor.memory: 2g}.
     config: {}
     # The most that one session may ask for, such as {spark.executor.instances: 8}.
     limits: {}
     # Keys that no session sets. Other patterns than these three hold for batches too.
     refuse: ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]
-    # How long an idle application goes on while no coordinator answers.
+    # How long an idle server goes on while no coordinator answers.
     outlives-minutes: 5
   # Where sessions run, such as {default: {sharing: per-user}, bi: {max: 4}}; see docs/server-groups.md.
   server-groups: {}

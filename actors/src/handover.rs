@@ -34,7 +34,7 @@ pub async fn move_session_away(
         unreachable: unreachable
             .map(|node_id| Unreachable {
                 node_id,
-                endpoint: session.endpoint.clone(),
+                server: session.server.clone(),
             })
             .collect(),
         not_stored,

@@ -15,7 +15,7 @@ use libra_proto::registry::{
 };
 use libra_proto::trace::TraceContext;
 use libra_proto::types::{
-    Change, EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, SessionId,
+    Change, Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, ServerDemand, SessionId,
 };
 use thiserror::Error;
 use tokio::sync::watch;
@@ -44,8 +44,8 @@ pub struct SessionView {
     pub state: Option<Arc<SessionStateRecord>>,
     /// Operations that may still run in Spark although their statement has ended.
     pub cleanups: Vec<CleanupRecord>,
-    /// Settings with which the session's own Spark application was launched. They need not be set in the Spark
-    /// session again. `None` if the session has no application of its own.
+    /// Settings with which the session's own Spark server was launched. They need not be set in the Spark
+    /// session again. `None` if the session has no server of its own.
     pub launched_with: Option<BTreeMap<String, String>>,
 }
 
@@ -127,17 +127,17 @@ pub trait RegistryPort: Send + Sync + 'static {
         None
     }
 
-    /// Endpoints with queued statements or taken slots.
-    fn endpoints_in_use(&self) -> Vec<String>;
+    /// Servers with queued statements or taken slots.
+    fn servers_in_use(&self) -> Vec<String>;
 
-    /// Endpoints whose statements may be able to start after a change on another endpoint, because the limit of a pool
-    /// holds for all endpoints together.
-    fn endpoints_waiting_for_pools(&self) -> Vec<String>;
+    /// Servers whose statements may be able to start after a change on another server, because the limit of a pool
+    /// holds for all servers together.
+    fn servers_waiting_for_pools(&self) -> Vec<String>;
 
-    /// Queued statements and taken slots of one endpoint.
-    fn demand(&self, endpoint: &str) -> EndpointDemand;
+    /// Queued statements and taken slots of one server.
+    fn demand(&self, server: &str) -> ServerDemand;
 
-    /// The queue to which each statement belongs (its endpoint and pool), in the order of `jobs`; `None` if the
+    /// The queue to which each statement belongs (its server and pool), in the order of `jobs`; `None` if the
     /// registry no longer has the statement.
     fn queue_ids(&self, jobs: &[JobId]) -> Vec<Option<QueueId>>;
 

@@ -52,7 +52,7 @@ pub(crate) async fn register_node(
     propose(registry, "registering this node", register).await
 }
 
-/// Registers this node. Then adds settings, endpoints and pools from the node's configuration file to the registry, if
+/// Registers this node. Then adds settings, servers and pools from the node's configuration file to the registry, if
 /// the registry lacks them.
 pub(crate) async fn register(
     registry: &RaftRegistry,
@@ -78,12 +78,12 @@ pub(crate) async fn register(
 /// Creates the shared session, or opens it again if it is closed or has failed.
 pub(crate) async fn ensure_shared_session(
     registry: &RaftRegistry,
-    endpoint: &str,
+    server: &str,
 ) -> Result<(), BootstrapError> {
     let create = CreateSession {
         session_id: libra_raft::registry::SHARED_SESSION.to_owned(),
         user: UserName::anonymous().into(),
-        endpoint: endpoint.to_owned(),
+        server: server.to_owned(),
         spark_session_id: Uuid::new_v4().to_string(),
         reopen: true,
         ..CreateSession::default()
@@ -170,7 +170,7 @@ async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), Bo
         let (id, group) = (&server.id, server.group());
         if group != DEFAULT_GROUP || config.given.contains("spark.remote") {
             tracing::warn!(
-                "{id} is in this node's file, but not among the cluster's endpoints; to add it: \
+                "{id} is in this node's file, but not among the cluster's servers; to add it: \
                  libra admin servers add {id} --server-group {group}"
             );
         }
@@ -292,7 +292,7 @@ fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
     }
 }
 
-/// Warns if the pools' minShares add up to more than the slots of an endpoint. Then each pool gets a proportional
+/// Warns if the pools' minShares add up to more than the slots of a server. Then each pool gets a proportional
 /// part of its minShare, which the operator may not expect.
 fn warn_of_min_shares(registry: &RaftRegistry) {
     let slots = registry.settings().map_or(0, |settings| settings.slots);
@@ -301,7 +301,7 @@ fn warn_of_min_shares(registry: &RaftRegistry) {
         tracing::warn!(
             total,
             slots,
-            "the minShares of all pools add up to more than the slots of an endpoint; when all \
+            "the minShares of all pools add up to more than the slots of a server; when all \
              pools are busy, each gets a proportional part"
         );
     }

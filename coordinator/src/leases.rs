@@ -30,7 +30,7 @@ pub(crate) struct NodeLeases {
     handle: Handle,
     detector: Arc<OnceLock<DetectorHandle>>,
     lease: Arc<OnceLock<Lease>>,
-    /// Which nodes cannot reach which Spark endpoints, according to the leader's last answer.
+    /// Which nodes cannot reach which Spark servers, according to the leader's last answer.
     unreachable: Arc<Mutex<Vec<Unreachable>>>,
     contacts: Contacts,
 }
@@ -64,7 +64,7 @@ impl NodeLeases {
         self.detector.get()
     }
 
-    /// Returns which nodes cannot reach which Spark endpoints. A node that is not the leader knows this from the
+    /// Returns which nodes cannot reach which Spark servers. A node that is not the leader knows this from the
     /// leader's last answer.
     pub(crate) fn unreachable(&self) -> Vec<Unreachable> {
         let leading = self.detector().filter(|it| it.observe().is_some());
@@ -72,7 +72,7 @@ impl NodeLeases {
         leading.map_or_else(last_answer, DetectorHandle::unreachable)
     }
 
-    /// Stores which nodes cannot reach which Spark endpoints, according to the leader's last answer.
+    /// Stores which nodes cannot reach which Spark servers, according to the leader's last answer.
     pub(crate) fn set_unreachable(&self, unreachable: Vec<Unreachable>) {
         *self.unreachable.lock() = unreachable;
     }
@@ -213,7 +213,7 @@ impl Leases for LeaseService {
     }
 }
 
-/// Renews this node's lease at another node, the leader. Returns which nodes cannot reach which endpoints.
+/// Renews this node's lease at another node, the leader. Returns which nodes cannot reach which servers.
 pub(crate) async fn renew_at_leader(
     peers: &Peers,
     leader: NodeId,
@@ -241,13 +241,13 @@ pub(crate) async fn renew_at_leader(
 fn to_wire(pair: Unreachable) -> CutOff {
     CutOff {
         node_id: pair.node_id,
-        endpoint: pair.endpoint,
+        server: pair.server,
     }
 }
 
 fn from_wire(pair: CutOff) -> Unreachable {
     Unreachable {
         node_id: pair.node_id,
-        endpoint: pair.endpoint,
+        server: pair.server,
     }
 }

@@ -153,18 +153,18 @@ groups:
   - name: libra-spark
     rules:
       - alert: LibraSparkUnreachable
-        expr: max by (job, endpoint) (libra_spark_endpoint_up) == 0
+        expr: max by (job, server) (libra_spark_server_up) == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "No node of Libra reaches {{ $labels.endpoint }}"
+          summary: "No node of Libra reaches {{ $labels.server }}"
           description: Statements queue; those that ran are `reconnecting`, or end LIBRA_OUTCOME_UNKNOWN.
       - alert: LibraSparkUnreachableFromNode
-        expr: libra_spark_endpoint_up == 0 and on (job, endpoint) max by (job, endpoint) (libra_spark_endpoint_up) == 1
+        expr: libra_spark_server_up == 0 and on (job, server) max by (job, server) (libra_spark_server_up) == 1
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} does not reach {{ $labels.endpoint }}, others do"
+          summary: "{{ $labels.instance }} does not reach {{ $labels.server }}, others do"
       - alert: LibraServerStartsFail
         expr: max by (job, server_group) (libra_server_group_failed_starts) >= 3
         labels: {severity: page}

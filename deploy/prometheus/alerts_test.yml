@@ -258,26 +258,26 @@ tests:
   - name: LibraSparkUnreachable
     interval: 15s
     input_series:
-      - {series: 'libra_spark_endpoint_up{job="libra",instance="a",endpoint="sc://s:15002"}', values: '0x12'}
-      - {series: 'libra_spark_endpoint_up{job="libra",instance="b",endpoint="sc://s:15002"}', values: '0x12'}
+      - {series: 'libra_spark_server_up{job="libra",instance="a",server="sc://s:15002"}', values: '0x12'}
+      - {series: 'libra_spark_server_up{job="libra",instance="b",server="sc://s:15002"}', values: '0x12'}
     alert_rule_test:
       - eval_time: 3m
         alertname: LibraSparkUnreachable
         exp_alerts:
-          - exp_labels: {job: "libra", endpoint: "sc://s:15002", severity: "page"}
+          - exp_labels: {job: "libra", server: "sc://s:15002", severity: "page"}
             exp_annotations:
               summary: 'No node of Libra reaches sc://s:15002'
               description: 'Statements queue; those that ran are `reconnecting`, or end LIBRA_OUTCOME_UNKNOWN.'
   - name: LibraSparkUnreachableFromNode
     interval: 15s
     input_series:
-      - {series: 'libra_spark_endpoint_up{job="libra",instance="a",endpoint="sc://s:15002"}', values: '0x20'}
-      - {series: 'libra_spark_endpoint_up{job="libra",instance="b",endpoint="sc://s:15002"}', values: '1x20'}
+      - {series: 'libra_spark_server_up{job="libra",instance="a",server="sc://s:15002"}', values: '0x20'}
+      - {series: 'libra_spark_server_up{job="libra",instance="b",server="sc://s:15002"}', values: '1x20'}
     alert_rule_test:
       - eval_time: 5m
         alertname: LibraSparkUnreachableFromNode
         exp_alerts:
-          - exp_labels: {job: "libra", instance: "a", endpoint: "sc://s:15002", severity: "ticket"}
+          - exp_labels: {job: "libra", instance: "a", server: "sc://s:15002", severity: "ticket"}
             exp_annotations:
               summary: 'a does not reach sc://s:15002, others do'
   - name: LibraServerStartsFail
@@ -443,7 +443,7 @@ tests:
       - {series: 'http_server_requests_seconds_count{job="libra",instance="a",status="503"}', values: '0x480'}
       - {series: 'process_open_fds{job="libra",instance="a"}', values: '100x480'}
       - {series: 'process_max_fds{job="libra",instance="a"}', values: '1000x480'}
-      - {series: 'libra_spark_endpoint_up{job="libra",instance="a",endpoint="sc://s:15002"}', values: '1x480'}
+      - {series: 'libra_spark_server_up{job="libra",instance="a",server="sc://s:15002"}', values: '1x480'}
       - {series: 'libra_server_group_failed_starts{job="libra",instance="a",server_group="bi"}', values: '0x480'}
       - {series: 'libra_spark_calls_total{job="libra",instance="a",call="ExecutePlan",code="OK"}', values: '0+9x480'}
       - {series: 'libra_statements_failed_total{job="libra",instance="a",error_class="LIBRA_OUTCOME_UNKNOWN"}', values: '0x480'}

@@ -39,7 +39,7 @@ java)
     options=(--master "local[$((cores + 1))]")
     grep -qs '^spark\.default\.parallelism' "$defaults" || options+=(--conf "spark.default.parallelism=$cores")
   fi
-  # The catalog is not in spark-defaults.conf, because applications that Libra launches read that file too.
+  # The catalog is not in spark-defaults.conf, because servers that Libra launches read that file too.
   exec "$SPARK_HOME/bin/spark-submit" --class org.apache.spark.sql.connect.service.SparkConnectServer \
     --conf spark.sql.catalogImplementation=hive "${options[@]}" "$@"
   ;;

@@ -242,7 +242,7 @@ def server_groups(node):
     node.refused("NOT_FOUND", "SERVER_GROUP_NOT_FOUND", "RemoveServerGroup", name="bi")
 
 
-def endpoints(node):
+def servers(node):
     name = "sc://127.0.0.1:9"
     added = node.call("AddServer", connection=f"{name}/;user_id=x", slots=2)
     assert added.changed and (added.server.id, added.server.slots) == (name, 2), added
@@ -254,10 +254,10 @@ def endpoints(node):
     listed = {e.id: e for e in node.call("ListServers").servers}
     assert len(listed) == 2 and sum(e.sessions for e in listed.values()) == 3, listed
     in_use = next(e.id for e in listed.values() if e.sessions)
-    node.refused("FAILED_PRECONDITION", "ENDPOINT_IN_USE", "RemoveServer", id=in_use)
+    node.refused("FAILED_PRECONDITION", "SERVER_IN_USE", "RemoveServer", id=in_use)
     node.call("RemoveServer", id=name)
-    node.refused("FAILED_PRECONDITION", "LAST_ENDPOINT", "RemoveServer", id=in_use)
-    node.refused("NOT_FOUND", "ENDPOINT_NOT_FOUND", "ChangeServer", id=name)
+    node.refused("FAILED_PRECONDITION", "LAST_SERVER", "RemoveServer", id=in_use)
+    node.refused("NOT_FOUND", "SERVER_NOT_FOUND", "ChangeServer", id=name)
     assert {it.server for it in node.call("ListPromises").promises} == {in_use}
     assert not node.call("ListLocks").locks
     assert not node.call("ReleaseLocks", owner=in_use).changed
@@ -307,7 +307,7 @@ def nodes_themselves(node):
         assert told.disk.total_bytes > told.disk.free_bytes > 0, told.disk
         assert told.fsync.samples and told.fsync.p50_us <= told.fsync.p99_us <= told.fsync.max_us, told.fsync
         assert told.lease.needed and told.lease.held and told.lease.left_ms, told.lease
-        assert [name_of(e, "reachable") for e in told.endpoints] == ["REACHABLE_YES"], told.endpoints
+        assert [name_of(e, "reachable") for e in told.servers] == ["REACHABLE_YES"], told.servers
         assert not [s.key for s in told.settings if s.differs], told.settings
         assert {c.name for c in told.components} >= {"raft", "disk", "spark"}, told.components
     written = node.call("TriggerSnapshot", node_id=status.nodes[0].node_id)
@@ -449,7 +449,7 @@ def main(rest_url, fourth, fourth_grpc, fresh_grpc, *node_grpcs):
     moves(nodes[1], other)
     pools(nodes[2], rest)
     server_groups(nodes[0])
-    endpoints(nodes[1])
+    servers(nodes[1])
     tokens(nodes[2])
     grants(nodes[1])
     events(nodes)

@@ -3,7 +3,7 @@
     python tests/checks/takeover.py [--kills 3]
 
 It needs a Python with PySpark's client, `target/release/libra`, and SPARK_HOME. First the notebook runs on one of two fixed
-servers, then in an application that Libra has launched, with another one on standby. The exit code is 1 if a limit is missed.
+servers, then on a server that Libra has launched, with a spare one. The exit code is 1 if a limit is missed.
 """
 
 import argparse
@@ -20,10 +20,10 @@ from cost import PLUGIN, free_port
 from pyspark.sql.connect.session import SparkSession
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-LIMITS_S = {"fixed servers": 5.0, "launched application": 1.0}
+LIMITS_S = {"fixed servers": 5.0, "launched server": 1.0}
 # The machine is quiet when its processors are idle for this share of QUIET_FOR_S.
 QUIET_SHARE = 0.85
-# Longer than the 5 s after which Libra replaces a standby application that was taken.
+# Longer than the 5 s after which Libra replaces a spare server that was taken.
 QUIET_FOR_S = 6
 QUIET_WITHIN_S = 300
 
@@ -66,7 +66,7 @@ class Cluster:
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
     def drivers(self):
-        """The process ids of the applications that the coordinator has launched."""
+        """The process ids of the servers that the coordinator has launched."""
         pattern = f"SparkSubmit .*{PLUGIN}ServerDriver .*{self.ports['HTTP']}"
         return [int(pid) for pid in subprocess.check_output(["pgrep", "-f", pattern]).split()]
 
@@ -134,7 +134,7 @@ def on_fixed_servers(cluster, kills):
     spark.stop()
 
 
-def in_launched_applications(cluster, kills):
+def in_launched_servers(cluster, kills):
     cluster.processes.callback(cluster.end_drivers)
     launch = {"MASTER": "local[2]", "SPARK_HOME": os.environ["SPARK_HOME"], "JAR": str(cluster.jar)}
     settings = {f"LIBRA_SPARK_LAUNCH_{key}": value for key, value in launch.items()}
@@ -152,7 +152,7 @@ def main():
     parser.add_argument("--kills", type=int, default=3)
     kills = parser.parse_args().kills
     is_missed = False
-    for (name, limit), measure in zip(LIMITS_S.items(), (on_fixed_servers, in_launched_applications)):
+    for (name, limit), measure in zip(LIMITS_S.items(), (on_fixed_servers, in_launched_servers)):
         with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as processes:
             for usual, after in measure(Cluster(Path(folder), processes), kills):
                 ratio = f"{after / usual:.1f} times as long as without a kill"

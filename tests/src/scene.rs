@@ -18,7 +18,7 @@ use crate::stub::process::StubProcess;
 /// Time limit for everything that should be quick, even on a busy machine.
 pub const TIME_LIMIT: Duration = Duration::from_secs(40);
 
-/// A Spark endpoint without a server, for coordinators that launch their own applications.
+/// An address without a Spark server, for coordinators that launch their own servers.
 pub const NOWHERE: &str = "sc://127.0.0.1:1";
 
 /// Starts a stub as a process.

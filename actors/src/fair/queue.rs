@@ -1,4 +1,4 @@
-//! The waiting statements of one pool on one endpoint, in scheduling order.
+//! The waiting statements of one pool on one server, in scheduling order.
 //!
 //! To save memory, the queue stores only the ids of statements, and each pair of user and session only once. An update
 //! replaces the earlier state of a statement, so the same update may arrive twice.
@@ -21,7 +21,7 @@ const MAX_IDLE_LANES: usize = 1_000;
 /// To find the next statements, [`Queue::head`] pretends to start them at this time, which is later than any real time.
 const NOW: u64 = u64::MAX;
 
-/// The statements of one pool on one endpoint that wait or hold a slot.
+/// The statements of one pool on one server that wait or hold a slot.
 #[derive(Debug, Default)]
 pub struct Queue {
     entries: BTreeMap<JobId, Entry>,

@@ -40,7 +40,7 @@ pub struct Renewal {
     pub node_id: NodeId,
     /// Id of the process that sends the request.
     pub boot_id: String,
-    /// Names of the Spark endpoints that the node cannot reach.
+    /// Names of the Spark servers that the node cannot reach.
     pub unreachable: BTreeSet<String>,
 }
 
@@ -64,7 +64,7 @@ pub struct DownNode {
     pub node_id: NodeId,
     /// Id of the process whose lease has expired.
     pub boot_id: String,
-    /// Which nodes cannot reach which Spark endpoints: pairs of node and endpoint.
+    /// Which nodes cannot reach which Spark servers: pairs of node and server.
     pub unreachable: Vec<(NodeId, String)>,
 }
 
@@ -204,11 +204,11 @@ impl Clocks {
             .collect()
     }
 
-    /// Which nodes cannot reach which Spark endpoints: pairs of node and endpoint.
+    /// Which nodes cannot reach which Spark servers: pairs of node and server.
     pub fn unreachable(&self) -> Vec<(NodeId, String)> {
         let pairs = self.nodes.iter().flat_map(|(id, seen)| {
-            let endpoints = seen.unreachable.iter();
-            endpoints.map(|endpoint| (*id, endpoint.clone()))
+            let servers = seen.unreachable.iter();
+            servers.map(|server| (*id, server.clone()))
         });
         pairs.collect()
     }

@@ -168,7 +168,7 @@ fn what_is_decided_stays_so_until_the_registry_has_it() {
 }
 
 #[test]
-fn it_says_who_cannot_reach_which_endpoint() {
+fn it_says_who_cannot_reach_which_server() {
     let mut clocks = clocks();
     let cut_off = Renewal {
         unreachable: BTreeSet::from(["sc://spark:15002".to_owned()]),

@@ -85,7 +85,7 @@ impl DetectorHandle {
         self.0.wake.notify_one();
     }
 
-    /// Which nodes cannot reach which Spark endpoints. Empty if no detector runs.
+    /// Which nodes cannot reach which Spark servers. Empty if no detector runs.
     pub fn unreachable(&self) -> Vec<Unreachable> {
         let mut term_clocks = self.0.term_clocks.lock();
         let unreachable =
@@ -189,9 +189,9 @@ fn members(nodes: &[NodeRecord]) -> Vec<Member> {
 }
 
 fn to_proto(unreachable: Vec<(NodeId, String)>) -> Vec<Unreachable> {
-    let unreachable = unreachable.into_iter().map(|(node, endpoint)| Unreachable {
+    let unreachable = unreachable.into_iter().map(|(node, server)| Unreachable {
         node_id: node.0,
-        endpoint,
+        server,
     });
     unreachable.collect()
 }

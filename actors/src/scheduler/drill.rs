@@ -43,19 +43,19 @@ impl StandaloneScheduler {
     }
 
     /// Crashes the actor of this pool, if it runs.
-    pub fn crash_pool(&self, endpoint: &str, pool: &str) {
-        self.crash(endpoint, Some(pool));
+    pub fn crash_pool(&self, server: &str, pool: &str) {
+        self.crash(server, Some(pool));
     }
 
-    /// Crashes the arbiter of this endpoint, if it runs, together with its pool actors.
-    pub fn crash_arbiter(&self, endpoint: &str) {
-        self.crash(endpoint, None);
+    /// Crashes the arbiter of this server, if it runs, together with its pool actors.
+    pub fn crash_arbiter(&self, server: &str) {
+        self.crash(server, None);
     }
 
-    fn crash(&self, endpoint: &str, pool: Option<&str>) {
+    fn crash(&self, server: &str, pool: Option<&str>) {
         // A scheduler that has ended has nothing to crash.
         let _ = self.scheduler.cast(Message::Crash {
-            endpoint: endpoint.to_owned(),
+            server: server.to_owned(),
             pool: pool.map(str::to_owned),
         });
     }

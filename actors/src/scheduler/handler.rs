@@ -22,12 +22,12 @@ pub(super) async fn handle(me: &Me, message: Message, state: &mut State) {
         }
         Message::Feed(Feed::Lagged, handled) => reread(me, state, &Arc::new(handled)).await,
         Message::Feed(Feed::Closed, _) => me.stop(Some("the registry has stopped".to_owned())),
-        Message::Start(endpoint) => {
-            state.arbiters.release(&endpoint);
-            ensure(me, state, &endpoint).await;
+        Message::Start(server) => {
+            state.arbiters.release(&server);
+            ensure(me, state, &server).await;
         }
-        Message::Crash { endpoint, pool } => {
-            if let Some(arbiter) = state.arbiters.get(&endpoint) {
+        Message::Crash { server, pool } => {
+            if let Some(arbiter) = state.arbiters.get(&server) {
                 match pool {
                     Some(pool) => drop(arbiter.cast(arbiter::Message::CrashPool(pool))),
                     None => arbiter.kill(),
@@ -70,20 +70,20 @@ async fn changed(me: &Me, state: &mut State, changes: &[Change], handled: &Arc<H
     let sessions: Arc<[SessionId]> = state
         .opened_or_closed(changed.sessions.into_iter().collect())
         .into();
-    let (mut jobs, forgotten) = by_endpoint(state, changed.jobs);
-    for endpoint in jobs.keys() {
-        ensure(me, state, endpoint).await;
+    let (mut jobs, forgotten) = by_server(state, changed.jobs);
+    for server in jobs.keys() {
+        ensure(me, state, server).await;
     }
-    let waiting = state.registry.endpoints_waiting_for_pools();
-    for (endpoint, arbiter) in state.arbiters.iter() {
-        let jobs = jobs.remove(endpoint).unwrap_or_default();
+    let waiting = state.registry.servers_waiting_for_pools();
+    for (server, arbiter) in state.arbiters.iter() {
+        let jobs = jobs.remove(server).unwrap_or_default();
         let changes = Changes {
             jobs,
             forgotten: forgotten.clone(),
             sessions: Arc::clone(&sessions),
             settings: changed.settings,
         };
-        if !changes.is_empty() || waiting.contains(endpoint) {
+        if !changes.is_empty() || waiting.contains(server) {
             let _ = arbiter.cast(arbiter::Message::Changed(changes, Arc::clone(handled)));
         }
     }
@@ -91,15 +91,15 @@ async fn changed(me: &Me, state: &mut State, changes: &[Change], handled: &Arc<H
 
 type ByPool = BTreeMap<String, Vec<JobId>>;
 
-/// Groups statements by endpoint and pool. Also returns the statements that the registry no longer has.
-fn by_endpoint(state: &State, jobs: BTreeSet<JobId>) -> (BTreeMap<String, ByPool>, Vec<JobId>) {
+/// Groups statements by server and pool. Also returns the statements that the registry no longer has.
+fn by_server(state: &State, jobs: BTreeSet<JobId>) -> (BTreeMap<String, ByPool>, Vec<JobId>) {
     let jobs: Vec<JobId> = jobs.into_iter().collect();
     let mut sorted: BTreeMap<String, ByPool> = BTreeMap::new();
     let mut forgotten = Vec::new();
     for (job, queue_id) in jobs.iter().zip(state.registry.queue_ids(&jobs)) {
         match queue_id {
             Some(queue_id) => {
-                let pools = sorted.entry(queue_id.endpoint).or_default();
+                let pools = sorted.entry(queue_id.server).or_default();
                 pools.entry(queue_id.pool).or_default().push(*job);
             }
             None => forgotten.push(*job),
@@ -112,33 +112,33 @@ async fn reread(me: &Me, state: &mut State, handled: &Arc<Handled>) {
     // All pools now read again which sessions are open. So the scheduler need not remember which sessions were open
     // before.
     state.open.clear();
-    for endpoint in state.registry.endpoints_in_use() {
-        ensure(me, state, &endpoint).await;
+    for server in state.registry.servers_in_use() {
+        ensure(me, state, &server).await;
     }
     for (_, arbiter) in state.arbiters.iter() {
         let _ = arbiter.cast(arbiter::Message::Reread(Arc::clone(handled)));
     }
 }
 
-/// Starts an arbiter for the endpoint if it has none.
-async fn ensure(me: &Me, state: &mut State, endpoint: &str) {
-    if !state.arbiters.is_free(endpoint) {
+/// Starts an arbiter for the server if it has none.
+async fn ensure(me: &Me, state: &mut State, server: &str) {
+    if !state.arbiters.is_free(server) {
         return;
     }
     let arguments = arbiter::Arguments {
-        endpoint: endpoint.to_owned(),
+        server: server.to_owned(),
         leader: state.leader.clone(),
         policy: state.policy,
     };
     match Actor::spawn_linked(None, Arbiter, arguments, me.get_cell()).await {
         Ok((actor, _)) => {
-            state.arbiters.insert(endpoint.to_owned(), actor);
+            state.arbiters.insert(server.to_owned(), actor);
         }
         Err(error) => {
-            tracing::error!(endpoint, %error, "the scheduler of this endpoint did not start");
+            tracing::error!(server, %error, "the scheduler of this server did not start");
             // A failed start counts as a crash. After too many crashes, `restart` returns an error. This error is
             // ignored here, so that an arbiter that cannot start does not stop the scheduler.
-            let _ = restart(me, state, endpoint.to_owned(), &error.to_string());
+            let _ = restart(me, state, server.to_owned(), &error.to_string());
         }
     }
 }
@@ -151,25 +151,25 @@ pub(super) fn lost(
     actor: ActorId,
     error: &str,
 ) -> Result<(), ActorProcessingErr> {
-    let Some((endpoint, _)) = state.arbiters.take(actor) else {
+    let Some((server, _)) = state.arbiters.take(actor) else {
         return Ok(());
     };
-    restart(me, state, endpoint, error)
+    restart(me, state, server, error)
 }
 
 fn restart(
     me: &Me,
     state: &mut State,
-    endpoint: String,
+    server: String,
     error: &str,
 ) -> Result<(), ActorProcessingErr> {
     let nothing = TaskTracker::new();
     let restart = state
         .arbiters
-        .crashed(&endpoint, &nothing, me, Message::Start);
+        .crashed(&server, &nothing, me, Message::Start);
     let Some(wait) = restart else {
-        return Err(format!("the arbiter of {endpoint} keeps crashing: {error}").into());
+        return Err(format!("the arbiter of {server} keeps crashing: {error}").into());
     };
-    tracing::error!(endpoint, error, ?wait, "arbiter crashed; starting it again");
+    tracing::error!(server, error, ?wait, "arbiter crashed; starting it again");
     Ok(())
 }

@@ -1,6 +1,6 @@
-//! The scheduler assigns the slots of each endpoint to the statements that wait in its pools.
+//! The scheduler assigns the slots of each server to the statements that wait in its pools.
 //!
-//! It has one child actor for each endpoint, the arbiter. Each arbiter has one child actor for each pool. The
+//! It has one child actor for each server, the arbiter. Each arbiter has one child actor for each pool. The
 //! scheduler itself only forwards the registry's changes to the arbiters, and restarts them after crashes.
 //! [`crate::fair`] contains the scheduling rules; `apply` in the registry checks every assignment.
 //!
@@ -75,12 +75,12 @@ impl Actor for Scheduler {
 pub(crate) enum Message {
     /// The registry has changed.
     Feed(Feed, Handled),
-    /// Start this endpoint's arbiter: its restart delay is over.
+    /// Start this server's arbiter: its restart delay is over.
     Start(String),
     /// Crash an actor, for tests.
     Crash {
-        endpoint: String,
-        /// Crash the actor of this pool. `None` = crash the arbiter of the endpoint.
+        server: String,
+        /// Crash the actor of this pool. `None` = crash the arbiter of the server.
         pool: Option<String>,
     },
 }
@@ -89,7 +89,7 @@ pub(crate) struct State {
     leader: LeaderHandle,
     registry: Arc<dyn RegistryPort>,
     policy: RestartPolicy,
-    /// The arbiters, by endpoint.
+    /// The arbiters, by server.
     arbiters: Children<String, ActorRef<arbiter::Message>>,
     /// Sessions whose statements may start, according to the last change of each session.
     open: BTreeSet<SessionId>,

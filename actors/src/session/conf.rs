@@ -16,12 +16,12 @@ use crate::spark::{Client, SparkError, SparkErrorKind};
 pub struct DefaultConf {
     wanted: BTreeMap<String, String>,
     refused: Mutex<BTreeSet<String>>,
-    /// Endpoints whose plug-in was checked, each with the id of its Spark application.
+    /// Servers whose plug-in was checked, each with the id of its Spark application.
     checked: Mutex<BTreeSet<(String, String)>>,
     plugins: Plugins,
 }
 
-/// What Spark's settings on one endpoint reveal: whether Libra's plug-in (`coordinator/spark-plugin`) is loaded, and which
+/// What Spark's settings on one server reveal: whether Libra's plug-in (`coordinator/spark-plugin`) is loaded, and which
 /// problems can occur. The plug-in can prevent these problems.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
@@ -39,18 +39,18 @@ pub struct Plugin {
     pub task_reaper: TaskReaper,
 }
 
-/// What is known about the plug-in of each endpoint. Cheap to clone.
+/// What is known about the plug-in of each server. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Plugins(Arc<Mutex<BTreeMap<String, Plugin>>>);
 
 impl Plugins {
-    /// What is known about the plug-in of this endpoint; `None` if the plug-in was not checked yet.
-    pub fn of(&self, endpoint: &str) -> Option<Plugin> {
-        self.0.lock().get(endpoint).cloned()
+    /// What is known about the plug-in of this server; `None` if the plug-in was not checked yet.
+    pub fn of(&self, server: &str) -> Option<Plugin> {
+        self.0.lock().get(server).cloned()
     }
 
-    fn note(&self, endpoint: &str, plugin: Plugin) {
-        self.0.lock().insert(endpoint.to_owned(), plugin);
+    fn note(&self, server: &str, plugin: Plugin) {
+        self.0.lock().insert(server.to_owned(), plugin);
     }
 }
 
@@ -84,7 +84,7 @@ impl DefaultConf {
         }
     }
 
-    /// What is known about the plug-in of each endpoint.
+    /// What is known about the plug-in of each server.
     pub fn plugins(&self) -> Plugins {
         self.plugins.clone()
     }
@@ -133,9 +133,9 @@ impl DefaultConf {
     /// Checks the plug-in once for each Spark application. Logs if Spark's own scheduler does not know the
     /// pools.
     async fn look_for_plugin(&self, client: &Client, incarnation: &Incarnation) {
-        let endpoint = client.endpoint().name();
+        let server = client.address().name();
         // A restarted Spark has another application id, and may have another plug-in.
-        let application = (endpoint.to_owned(), incarnation.app_id.clone());
+        let application = (server.to_owned(), incarnation.app_id.clone());
         if !self.checked.lock().insert(application) {
             return;
         }
@@ -154,10 +154,10 @@ impl DefaultConf {
         match session.config_get(&keys).await {
             Ok(settings) => {
                 let plugin = plugin_of(&settings);
-                self.plugins.note(endpoint, plugin.clone());
+                self.plugins.note(server, plugin.clone());
                 if let Some(why) = no_task_pools(&settings) {
                     tracing::info!(
-                        endpoint,
+                        server,
                         why,
                         "task-level pools are off: running statements share Spark's cores \
                          regardless of their pools (coordinator/spark-plugin)"
@@ -165,14 +165,14 @@ impl DefaultConf {
                 }
                 if let Some(why) = no_end_of_runaways(plugin.task_reaper) {
                     tracing::info!(
-                        endpoint,
+                        server,
                         why,
                         "tasks that ignore a cancellation keep Spark's cores until they end"
                     );
                 }
             }
             Err(error) => {
-                tracing::debug!(endpoint, %error, "cannot tell whether task-level pools are on");
+                tracing::debug!(server, %error, "cannot tell whether task-level pools are on");
             }
         }
     }

@@ -172,7 +172,7 @@ pub(super) fn clean(state: &mut State, to: &ActorRef<Message>, record: CleanupRe
     let Some(incarnation) = &record.incarnation else {
         return;
     };
-    let Some(client) = state.client_at(&record.endpoint) else {
+    let Some(client) = state.client_at(&record.server) else {
         return;
     };
     let spark_session_id = incarnation.spark_session_id.clone();

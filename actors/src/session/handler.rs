@@ -232,7 +232,7 @@ fn run(me: &Me, state: &mut State, view: &SessionView, statement: Arc<StatementR
         return;
     };
     let client = match statement.left_behind_in {
-        Some(_) => state.client_at(&statement.endpoint),
+        Some(_) => state.client_at(&statement.server),
         None => state.client(),
     };
     let Some(client) = client else { return };
@@ -330,9 +330,9 @@ fn open_failed(me: &Me, state: &mut State, spark_session_id: &str, error: SparkE
         SparkErrorKind::Conf { .. } | SparkErrorKind::Statement => {
             fail(me, state, *error.error);
         }
-        // An operator can mend a shared server, and its sessions wait for that. An application stays as it was launched.
+        // An operator can mend a shared server, and its sessions wait for that. An exclusive server stays as it was launched.
         _ if error.unfit_plugin().is_some()
-            && ours(me, state).is_some_and(|view| !view.session.application_id.is_empty()) =>
+            && ours(me, state).is_some_and(|view| !view.session.exclusive_server_id.is_empty()) =>
         {
             fail(me, state, *error.error);
         }

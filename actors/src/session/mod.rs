@@ -21,7 +21,7 @@ use libra_proto::types::{Epoch, SessionId};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio_util::task::TaskTracker;
 
-use crate::spark::{ClientOptions, Endpoint};
+use crate::spark::{ClientOptions, ServerAddress};
 use crate::statement::Ports;
 
 pub use begun::SentStatements;
@@ -29,9 +29,9 @@ pub use conf::{DefaultConf, Plugin, Plugins};
 pub(crate) use message::Message;
 use state::State;
 
-/// Finds the Spark endpoint with this name. An error says why this node cannot use the endpoint. `None` means that the
+/// Finds the address of the Spark server with this name. An error says why this node cannot use the server. `None` means that the
 /// session has no server that accepts calls. When it gets one, its record in the registry changes.
-pub type FindEndpoint = Arc<dyn Fn(&str) -> Result<Option<Arc<Endpoint>>, String> + Send + Sync>;
+pub type FindServer = Arc<dyn Fn(&str) -> Result<Option<Arc<ServerAddress>>, String> + Send + Sync>;
 
 pub(crate) struct SessionActor;
 
@@ -39,8 +39,8 @@ pub(crate) struct SessionActor;
 pub(crate) struct Arguments {
     pub(crate) id: SessionId,
     pub(crate) epoch: Epoch,
-    pub(crate) endpoint: Arc<Endpoint>,
-    pub(crate) endpoints: FindEndpoint,
+    pub(crate) address: Arc<ServerAddress>,
+    pub(crate) find_server: FindServer,
     pub(crate) client: ClientOptions,
     pub(crate) conf: Arc<DefaultConf>,
     pub(crate) ports: Ports,

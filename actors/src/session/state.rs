@@ -12,13 +12,13 @@ use tokio::task::AbortHandle;
 use tokio_util::task::TaskTracker;
 
 use crate::lease::Fence;
-use crate::spark::{Client, ClientOptions, Endpoint, SparkSession};
+use crate::spark::{Client, ClientOptions, ServerAddress, SparkSession};
 use crate::statement::Ports;
 use crate::statement::machine::Intents;
 
 use super::begun::SentStatements;
 use super::message::Proposal;
-use super::{Arguments, DefaultConf, FindEndpoint};
+use super::{Arguments, DefaultConf, FindServer};
 
 /// Maximum delay between two attempts to open the Spark session or to stop an old operation.
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
@@ -34,8 +34,8 @@ pub(crate) struct Running {
 pub(crate) struct State {
     pub(crate) id: SessionId,
     pub(crate) epoch: Epoch,
-    pub(crate) endpoint: Arc<Endpoint>,
-    endpoints: FindEndpoint,
+    pub(crate) address: Arc<ServerAddress>,
+    find_server: FindServer,
     pub(crate) client_options: ClientOptions,
     /// The connection to Spark: opened when needed, closed when idle.
     client: Option<Client>,
@@ -75,8 +75,8 @@ impl State {
         let Arguments {
             id,
             epoch,
-            endpoint,
-            endpoints,
+            address,
+            find_server,
             client,
             conf,
             ports,
@@ -89,8 +89,8 @@ impl State {
             fence,
             id,
             epoch,
-            endpoint,
-            endpoints,
+            address,
+            find_server,
             client_options: client,
             client: None,
             conf,
@@ -116,7 +116,7 @@ impl State {
     /// Returns the connection to Spark, and creates it if there is none. `None` if this fails.
     pub(super) fn client(&mut self) -> Option<Client> {
         if self.client.is_none() {
-            match Client::new(&self.endpoint, self.client_options) {
+            match Client::new(&self.address, self.client_options) {
                 Ok(client) => self.client = Some(client),
                 Err(error) => tracing::error!(session_id = %self.id, %error, "no channel to Spark"),
             }
@@ -124,14 +124,14 @@ impl State {
         self.client.clone()
     }
 
-    /// A connection to the endpoint of a clean-up. The session may have moved to another endpoint in the meantime.
+    /// A connection to the server of a clean-up. The session may have moved to another server in the meantime.
     /// `None` if this node cannot connect.
-    pub(super) fn client_at(&mut self, endpoint: &str) -> Option<Client> {
-        let endpoint = (self.endpoints)(endpoint).ok().flatten()?;
-        if endpoint.name() == self.endpoint.name() {
+    pub(super) fn client_at(&mut self, server: &str) -> Option<Client> {
+        let address = (self.find_server)(server).ok().flatten()?;
+        if address.name() == self.address.name() {
             return self.client();
         }
-        Client::new(&endpoint, self.client_options).ok()
+        Client::new(&address, self.client_options).ok()
     }
 
     /// The current Spark session, ready for calls. `None` if the registry has none yet, or if there is no
@@ -150,9 +150,9 @@ impl State {
 
     /// Sets the Spark user of new Spark sessions.
     pub(super) fn set_spark_user(&mut self, spark_user_id: &str) {
-        if self.endpoint.user_id() != spark_user_id {
-            let endpoint = Endpoint::clone(&self.endpoint).with_user(spark_user_id);
-            self.endpoint = Arc::new(endpoint);
+        if self.address.user_id() != spark_user_id {
+            let address = ServerAddress::clone(&self.address).with_user(spark_user_id);
+            self.address = Arc::new(address);
             self.client = None;
         }
     }

@@ -63,7 +63,7 @@ impl SparkSession {
             }
             Ok::<_, Status>(rows)
         };
-        let place = self.client().at_endpoint("the catalog");
+        let place = self.client().at_server("the catalog");
         match timeout(limit, Box::pin(read)).await {
             Ok(rows) => rows.map_err(|status| SparkError::of(&place, &status)),
             Err(_) => Err(SparkError::unreachable(&format!(

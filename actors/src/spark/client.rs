@@ -1,4 +1,4 @@
-//! The connection to one endpoint, and the code that all calls share.
+//! The connection to one server, and the code that all calls share.
 
 use std::fmt;
 use std::future::Future;
@@ -19,7 +19,7 @@ use tower::ServiceExt as _;
 
 use super::error::{SparkErrorKind, classify};
 use super::observer::OptionalObserver;
-use super::{ClientOptions, Endpoint};
+use super::{ClientOptions, ServerAddress};
 
 /// Maximum size of the headers of a response. It is large because Spark sends the details of an error in
 /// headers.
@@ -43,26 +43,26 @@ pub(super) type Rpc = SparkConnectServiceClient<Channel>;
 /// Why a client could not be created.
 #[derive(Debug, Error)]
 pub enum ClientError {
-    /// The endpoint, or the TLS roots of this machine, cannot be used.
-    #[error("client of {endpoint}")]
+    /// The address, or the TLS roots of this machine, cannot be used.
+    #[error("client of {server}")]
     Channel {
-        endpoint: String,
+        server: String,
         #[source]
         source: tonic::transport::Error,
     },
     /// There is no tokio runtime in which the connection can run.
-    #[error("client of {endpoint}: called outside a tokio runtime")]
-    NoRuntime { endpoint: String },
+    #[error("client of {server}: called outside a tokio runtime")]
+    NoRuntime { server: String },
 }
 
-/// A client of one endpoint; cheap to clone, all clones share one connection.
+/// A client of one server; cheap to clone, all clones share one connection.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
 }
 
 struct Inner {
-    endpoint: Endpoint,
+    address: ServerAddress,
     options: ClientOptions,
     channel: Channel,
     rpc: Rpc,
@@ -76,24 +76,24 @@ impl Client {
     ///
     /// # Errors
     /// When the host name is not valid in a URI, TLS finds no root certificates, or there is no tokio runtime.
-    pub fn new(endpoint: &Endpoint, options: ClientOptions) -> Result<Self, ClientError> {
+    pub fn new(address: &ServerAddress, options: ClientOptions) -> Result<Self, ClientError> {
         if Handle::try_current().is_err() {
             return Err(ClientError::NoRuntime {
-                endpoint: endpoint.name().to_owned(),
+                server: address.name().to_owned(),
             });
         }
-        let channel = channel(endpoint, options).map_err(|source| ClientError::Channel {
-            endpoint: endpoint.name().to_owned(),
+        let channel = channel(address, options).map_err(|source| ClientError::Channel {
+            server: address.name().to_owned(),
             source,
         })?;
         let rpc = Rpc::new(channel.clone())
-            .max_decoding_message_size(max_message_bytes(endpoint, &options));
+            .max_decoding_message_size(max_message_bytes(address, &options));
         let mut headers = MetadataMap::new();
-        for (name, value) in endpoint.headers() {
+        for (name, value) in address.headers() {
             headers.append(name, value.clone());
         }
         let inner = Inner {
-            endpoint: endpoint.clone(),
+            address: address.clone(),
             options,
             channel,
             rpc,
@@ -105,7 +105,7 @@ impl Client {
         })
     }
 
-    /// Adds the endpoint's own headers to a client's request, and forwards the request without other changes. Returns
+    /// Adds the server's own headers to a client's request, and forwards the request without other changes. Returns
     /// as soon as the response begins to arrive.
     ///
     /// # Errors
@@ -123,9 +123,9 @@ impl Client {
         response.map_err(|error| Status::from_error(Box::new(error)))
     }
 
-    /// The endpoint to which this client connects.
-    pub fn endpoint(&self) -> &Endpoint {
-        &self.inner.endpoint
+    /// The address to which this client connects.
+    pub fn address(&self) -> &ServerAddress {
+        &self.inner.address
     }
 
     pub(super) fn has_plugin(&self) -> bool {
@@ -142,13 +142,13 @@ impl Client {
 
     /// Maximum size of a result chunk that Spark may send in one response, in bytes.
     pub(super) fn chunk_bytes(&self) -> i64 {
-        let message = max_message_bytes(&self.inner.endpoint, &self.inner.options);
+        let message = max_message_bytes(&self.inner.address, &self.inner.options);
         let fits = message.saturating_sub(OTHER_FIELDS_BYTES);
         i64::try_from(fits.min(MAX_CHUNK_BYTES)).unwrap_or(i64::MAX)
     }
 
     pub(super) fn observer(&self) -> &OptionalObserver {
-        self.inner.endpoint.observer()
+        self.inner.address.observer()
     }
 
     pub(super) fn rpc(&self) -> Rpc {
@@ -156,15 +156,15 @@ impl Client {
     }
 
     pub(super) fn client_type(&self) -> String {
-        self.inner.endpoint.user_agent().to_owned()
+        self.inner.address.user_agent().to_owned()
     }
 
-    /// Returns `what` and the endpoint's name, for error messages.
-    pub(super) fn at_endpoint(&self, what: &str) -> String {
-        format!("{} at {}", what, self.inner.endpoint.name())
+    /// Returns `what` and the server's name, for error messages.
+    pub(super) fn at_server(&self, what: &str) -> String {
+        format!("{} at {}", what, self.inner.address.name())
     }
 
-    /// Creates a request with this message and the endpoint's headers.
+    /// Creates a request with this message and the server's headers.
     pub(super) fn request<M>(&self, message: M) -> Request<M> {
         Request::from_parts(self.inner.headers.clone(), Extensions::new(), message)
     }
@@ -213,13 +213,13 @@ impl Client {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client")
-            .field("endpoint", &self.inner.endpoint)
+            .field("address", &self.inner.address)
             .finish_non_exhaustive()
     }
 }
 
-fn max_message_bytes(endpoint: &Endpoint, options: &ClientOptions) -> usize {
-    let set = endpoint.max_message_bytes();
+fn max_message_bytes(address: &ServerAddress, options: &ClientOptions) -> usize {
+    let set = address.max_message_bytes();
     set.unwrap_or(options.max_message_bytes)
 }
 
@@ -231,18 +231,18 @@ pub(super) fn user_context(user_id: &str) -> Option<UserContext> {
     })
 }
 
-/// Creates the gRPC channel of an endpoint. Spark's server (with grpc-java's defaults) closes a connection that sends
+/// Creates the gRPC channel of a server. Spark's server (with grpc-java's defaults) closes a connection that sends
 /// too many pings:
 /// - No pings are allowed while no call is open. So the channel sends none.
 /// - During a call, three pings in a row are allowed before the server sends data again. A silent server sends data at
 ///   the latest after `idle_limit`, because the client then checks the server with another call. So the ping interval
 ///   must be at least a third of `idle_limit`.
 fn channel(
-    endpoint: &Endpoint,
+    address: &ServerAddress,
     options: ClientOptions,
 ) -> Result<Channel, tonic::transport::Error> {
-    let mut transport = tonic::transport::Endpoint::from_shared(endpoint.uri())?
-        .user_agent(endpoint.user_agent())?
+    let mut transport = tonic::transport::Endpoint::from_shared(address.uri())?
+        .user_agent(address.user_agent())?
         .connect_timeout(options.connect_timeout)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(options.ping_interval)
@@ -252,10 +252,10 @@ fn channel(
         .initial_stream_window_size(options.window_bytes)
         .initial_connection_window_size(options.connection_window_bytes)
         .max_frame_size(options.frame_bytes);
-    if endpoint.use_ssl() {
+    if address.use_ssl() {
         let tls = ClientTlsConfig::new()
             .with_native_roots()
-            .domain_name(endpoint.host());
+            .domain_name(address.host());
         transport = transport.tls_config(tls)?;
     }
     Ok(options.dial.channel(&transport))

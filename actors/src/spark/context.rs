@@ -1,4 +1,4 @@
-//! Checks whether an endpoint can run statements: whether its SparkContext is alive, and whether Libra can use the
+//! Checks whether a server can run statements: whether its SparkContext is alive, and whether Libra can use the
 //! server at all.
 //!
 //! The process of a Spark Connect server can outlive its SparkContext, for example when memory ran out. Then its
@@ -68,10 +68,10 @@ impl Client {
             if let Some(unusable) = unusable_server(&version) {
                 return Ok(Some(unusable));
             }
-            version.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))?;
+            version.map_err(|status| SparkError::of(&self.at_server("AnalyzePlan"), &status))?;
         }
         // A plug-in for another Spark may fail only when it opens a session.
-        let open = Open::empty(self.endpoint().user_id(), PROBE_SESSION);
+        let open = Open::empty(self.address().user_id(), PROBE_SESSION);
         let opened = self.call_plugin::<Option<Opened>>(Call::OpenSession(&open), limit);
         let Err(error) = opened.await else {
             return Ok(None);
@@ -92,11 +92,11 @@ impl Client {
         }))
     }
 
-    /// What a failed call says against the endpoint's TLS; `None` if it has failed for another reason.
+    /// What a failed call says against the server's TLS; `None` if it has failed for another reason.
     pub fn tls_problem(&self, error: &SparkError) -> Option<Unusable> {
         // tonic keeps only the text of an error of rustls.
         let message = &error.error.message;
-        if !self.endpoint().use_ssl() || error.is_from_spark() {
+        if !self.address().use_ssl() || error.is_from_spark() {
             None
         } else if message.contains("received corrupt message") {
             Some(Unusable {
@@ -131,7 +131,7 @@ impl Client {
         });
         let request = self.request(AnalyzePlanRequest {
             session_id: PROBE_SESSION.to_owned(),
-            user_context: user_context(self.endpoint().user_id()),
+            user_context: user_context(self.address().user_id()),
             client_type: Some(self.client_type()),
             analyze: Some(Analyze::IsLocal(IsLocal { plan })),
             ..AnalyzePlanRequest::default()
@@ -144,7 +144,7 @@ impl Client {
         };
         let kind = classify(&status);
         if matches!(kind, SparkErrorKind::Refused | SparkErrorKind::Unreachable) {
-            return Err(SparkError::of(&self.at_endpoint("AnalyzePlan"), &status));
+            return Err(SparkError::of(&self.at_server("AnalyzePlan"), &status));
         }
         Ok(Err(status))
     }

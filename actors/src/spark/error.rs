@@ -53,7 +53,7 @@ pub enum SparkErrorKind {
     JobCancelled,
     /// The server does not support this request.
     Unimplemented,
-    /// The endpoint refuses connections: its process does not run.
+    /// The server refuses connections: its process does not run.
     Refused,
     /// No answer from Spark: the connection was reset or timed out, the server is overloaded, or a proxy does
     /// not reach the server. It is unknown whether the request was executed.
@@ -85,7 +85,7 @@ pub fn classify(status: &Status) -> SparkErrorKind {
 }
 
 impl SparkError {
-    /// Converts a status. `what` names the failed call and its endpoint.
+    /// Converts a status. `what` names the failed call and its server.
     pub fn of(what: &str, status: &Status) -> Self {
         let kind = classify(status);
         let error = match details::from_status(status) {
@@ -233,7 +233,7 @@ fn is_undecodable(status: &Status) -> bool {
             .starts_with("failed to decode Protobuf message")
 }
 
-/// Whether the operating system of the endpoint refused the connection.
+/// Whether the operating system of the server refused the connection.
 fn refused(status: &Status) -> bool {
     sources(status).any(|source| {
         source

@@ -1,7 +1,7 @@
-//! The Spark Connect client: one [`Client`] per endpoint, one [`SparkSession`] per incarnation of
+//! The Spark Connect client: one [`Client`] per server, one [`SparkSession`] per incarnation of
 //! a session, one [`ResponseStream`] per attached operation.
 //!
-//! - [`Endpoint`]: the connection string `sc://host:port/;…`.
+//! - [`ServerAddress`]: the connection string `sc://host:port/;…`.
 //! - [`CallObserver`]: is notified of every call.
 //! - [`SparkError`]: errors of Spark itself, and of the connection.
 //! - [`PushedState`], [`SparkOperation`]: what Libra and its plug-in in Spark tell each other.
@@ -12,12 +12,12 @@
 
 use std::time::Duration;
 
+mod address;
 mod catalog;
 mod client;
 mod conf;
 mod context;
 mod details;
-mod endpoint;
 mod error;
 mod execute;
 mod jobs;
@@ -37,9 +37,9 @@ mod time_text;
 mod ui;
 mod warm_up;
 
+pub use address::{AddressError, ServerAddress};
 pub use client::{Client, ClientError};
 pub use context::Unusable;
-pub use endpoint::{Endpoint, EndpointError};
 pub use error::{SparkError, SparkErrorKind, classify};
 pub use jobs::Jobs;
 pub use libra_proto::spark::get_status_response::operation_status::OperationState;

@@ -15,8 +15,8 @@ pub trait CallObserver: Send + Sync + 'static {
     fn stream_failed(&self, code: Code);
 }
 
-/// An optional service of an endpoint, such as its observer. All values of this type compare as equal, so that a
-/// comparison of two endpoints ignores their services.
+/// An optional service of an address, such as its observer. All values of this type compare as equal, so that a
+/// comparison of two addresses ignores their services.
 pub(super) struct Optional<T: ?Sized>(pub(super) Option<Arc<T>>);
 
 pub(super) type OptionalObserver = Optional<dyn CallObserver>;

@@ -51,7 +51,7 @@ impl Client {
         let first = self.fetch_version(spark_session_id, self.options().open_timeout);
         let first = first.await;
         let first =
-            first.map_err(|status| SparkError::of(&self.at_endpoint("AnalyzePlan"), &status))?;
+            first.map_err(|status| SparkError::of(&self.at_server("AnalyzePlan"), &status))?;
         let version = match first.result {
             Some(analyze_plan_response::Result::SparkVersion(version)) => version.version,
             Some(analyze_plan_response::Result::IsLocal(_)) | None => {
@@ -69,7 +69,7 @@ impl Client {
         let mut incarnation = Incarnation {
             spark_session_id: spark_session_id.to_owned(),
             server_side_session_id: first.server_side_session_id,
-            spark_user_id: self.endpoint().user_id().to_owned(),
+            spark_user_id: self.address().user_id().to_owned(),
             spark_version: version,
             ..Incarnation::default()
         };
@@ -107,7 +107,7 @@ impl Client {
         let message = AnalyzePlanRequest {
             session_id: spark_session_id.to_owned(),
             client_observed_server_side_session_id: None,
-            user_context: user_context(self.endpoint().user_id()),
+            user_context: user_context(self.address().user_id()),
             client_type: Some(self.client_type()),
             analyze: Some(analyze_plan_request::Analyze::SparkVersion(version)),
         };
@@ -116,7 +116,7 @@ impl Client {
     }
 
     fn refuse(&self, what: &str) -> SparkError {
-        SparkError::rejected(&format!("{} {what}", self.at_endpoint("the server")))
+        SparkError::rejected(&format!("{} {what}", self.at_server("the server")))
     }
 }
 

@@ -303,7 +303,7 @@ impl Client {
     /// When Spark gives no answer in time, or has no plug-in.
     pub async fn grant_request(&self) -> Result<Option<GrantRequest>, SparkError> {
         let request = self.call_plugin(Call::NextGrantRequest, CALL_LIMIT).await?;
-        request.ok_or_else(|| SparkError::unreadable(&self.at_endpoint("the plug-in is missing")))
+        request.ok_or_else(|| SparkError::unreadable(&self.at_server("the plug-in is missing")))
     }
 
     /// What Spark's catalog knows about the object of a grant. `None` if Spark has no plug-in that tells it in time.
@@ -338,9 +338,9 @@ impl Client {
         self.call_plugin::<()>(call, CALL_LIMIT).await.map(drop)
     }
 
-    /// The state that the plug-in must have. `None` if the endpoint was made without such a state.
+    /// The state that the plug-in must have. `None` if the address was made without such a state.
     pub fn state(&self) -> Option<Arc<PushedState>> {
-        self.endpoint().state()
+        self.address().state()
     }
 
     /// Sends this state to the plug-in. If the plug-in already has a later state, it keeps the later state.
@@ -367,7 +367,7 @@ impl Client {
         if self.has_plugin() {
             return Ok(());
         }
-        let what = self.at_endpoint("nobody checks rights");
+        let what = self.at_server("nobody checks rights");
         let message =
             format!("{what}: Spark has no plug-in of Libra, so the statement did not run");
         Err(Status::failed_precondition(message))

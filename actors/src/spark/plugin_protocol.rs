@@ -94,7 +94,7 @@ impl Client {
         }];
         let message = ConfigRequest {
             session_id: PROBE_SESSION.to_owned(),
-            user_context: user_context(self.endpoint().user_id()),
+            user_context: user_context(self.address().user_id()),
             client_type: Some(self.client_type()),
             operation: Some(Operation {
                 op_type: Some(OpType::GetWithDefault(GetWithDefault { pairs })),
@@ -104,7 +104,7 @@ impl Client {
         let result = self.send_to_plugin(message, limit).await?;
         let result = result.map(|json| serde_json::from_str(&json)).transpose();
         result.map_err(|error| {
-            let what = self.at_endpoint("an answer of the plug-in");
+            let what = self.at_server("an answer of the plug-in");
             SparkError::unreadable(&format!("{what}: {error}"))
         })
     }
@@ -120,9 +120,8 @@ impl Client {
             rpc.config(request).await
         };
         let response = self.unary("Config", limit, message, send).await;
-        let response = response.map_err(|status| {
-            SparkError::of(&self.at_endpoint("a call to the plug-in"), &status)
-        })?;
+        let response = response
+            .map_err(|status| SparkError::of(&self.at_server("a call to the plug-in"), &status))?;
         let result = response.pairs.into_iter().find(|it| it.key == RESULT_KEY);
         Ok(result.and_then(|it| it.value))
     }

@@ -276,7 +276,7 @@ impl SparkSession {
     }
 
     fn error(&self, what: &str, status: &Status) -> SparkError {
-        SparkError::of(&self.client.at_endpoint(what), status)
+        SparkError::of(&self.client.at_server(what), status)
     }
 
     pub(super) fn server_side_session_id(&self) -> Option<String> {

@@ -121,7 +121,7 @@ impl SparkSession {
 
     /// The error if the plug-in does not know the session, because Spark was restarted.
     fn is_gone(&self) -> SparkError {
-        let message = self.client().at_endpoint("the Spark session is gone");
+        let message = self.client().at_server("the Spark session is gone");
         SparkError::local(SparkErrorKind::SessionNotFound, &message)
     }
 }

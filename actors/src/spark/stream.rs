@@ -165,7 +165,7 @@ impl ResponseStream {
                 "{}: a response {what}",
                 self.session
                     .client()
-                    .at_endpoint(&format!("operation {operation}"))
+                    .at_server(&format!("operation {operation}"))
             ))
         })?;
         self.check_schema(&first)?;
@@ -250,7 +250,7 @@ impl IdleTimer {
             self.idle_limits += 1;
             self.since = Instant::now();
         }
-        let place = session.client().at_endpoint("response stream");
+        let place = session.client().at_server("response stream");
         Err(SparkError::unreachable(&format!(
             "{place}: no data arrives, although Spark answers other calls"
         )))

@@ -133,7 +133,7 @@ impl Watcher {
         }
         let error = ErrorClass::OutcomeUnknown.error(format!(
             "the Spark server at {} has ended, and the streaming query with it. The batches that it has committed stay",
-            self.statement.endpoint
+            self.statement.server
         ));
         Ok(Some((StatementState::Failed, Some(error))))
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::lease;
 use crate::ports::{ProgressReporter, RegistryPort, ResultStorePort};
 use crate::restart::RestartPolicy;
-use crate::session::{self, FindEndpoint};
+use crate::session::{self, FindServer};
 use crate::spark::ClientOptions;
 
 /// Options of a node's actors.
@@ -13,8 +13,8 @@ pub struct NodeOptions {
     pub registry: Arc<dyn RegistryPort>,
     pub results: Arc<dyn ResultStorePort>,
     pub live: Arc<dyn ProgressReporter>,
-    pub endpoints: FindEndpoint,
-    /// Options of the connections to Spark endpoints.
+    pub find_server: FindServer,
+    /// Options of the connections to Spark servers.
     pub client: ClientOptions,
     pub conf: session::DefaultConf,
     /// Rules for restarting crashed actors.

@@ -88,7 +88,7 @@ impl Actor for Root {
             _leadership: follow_leadership(ports.registry.as_ref(), &me),
             options: sessions::Arguments {
                 ports,
-                endpoints: options.endpoints,
+                find_server: options.find_server,
                 client: options.client,
                 conf: Arc::new(options.conf),
                 policy: options.restart,

@@ -17,7 +17,7 @@ use crate::children::{Child, Children};
 use crate::ports::{Feed, SessionView};
 use crate::pump::{self, AbortOnDrop, Handled};
 use crate::restart::RestartPolicy;
-use crate::session::{self, FindEndpoint, SessionActor};
+use crate::session::{self, FindServer, SessionActor};
 use crate::spark::ClientOptions;
 use crate::statement::Ports;
 
@@ -39,7 +39,7 @@ pub(super) enum Message {
 #[derive(Clone)]
 pub(super) struct Arguments {
     pub(super) ports: Ports,
-    pub(super) endpoints: FindEndpoint,
+    pub(super) find_server: FindServer,
     pub(super) client: ClientOptions,
     pub(super) conf: Arc<session::DefaultConf>,
     pub(super) policy: RestartPolicy,
@@ -214,8 +214,8 @@ fn owned(state: &State, id: &SessionId) -> Option<SessionView> {
 }
 
 async fn start(me: &Me, state: &mut State, id: &SessionId, view: &SessionView) {
-    let endpoint = match (state.arguments.endpoints)(&view.session.endpoint) {
-        Ok(Some(endpoint)) => endpoint,
+    let address = match (state.arguments.find_server)(&view.session.server) {
+        Ok(Some(address)) => address,
         Ok(None) => return,
         Err(reason) if view.session.state().is_owned() => {
             return fail(me, state, id, view.session.epoch, reason);
@@ -234,8 +234,8 @@ async fn start(me: &Me, state: &mut State, id: &SessionId, view: &SessionView) {
     let arguments = session::Arguments {
         id: id.clone(),
         epoch: Epoch(view.session.epoch),
-        endpoint,
-        endpoints: Arc::clone(&state.arguments.endpoints),
+        address,
+        find_server: Arc::clone(&state.arguments.find_server),
         client: state.arguments.client,
         conf: Arc::clone(&state.arguments.conf),
         ports: state.arguments.ports.clone(),

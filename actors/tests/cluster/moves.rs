@@ -244,7 +244,7 @@ async fn proposals_that_nobody_answers_are_repeated_with_growing_pauses() {
 }
 
 #[tokio::test]
-async fn a_session_whose_endpoint_this_node_cannot_use_fails_with_the_reason() {
+async fn a_session_whose_server_this_node_cannot_use_fails_with_the_reason() {
     let registry = FakeRegistry::new();
     registry.put_node(1, "boot-1");
     registry.open_session("sc://elsewhere:15002", 1);

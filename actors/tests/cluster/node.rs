@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use libra_actors::lease;
 use libra_actors::session::DefaultConf;
-use libra_actors::spark::{ClientOptions, Endpoint};
+use libra_actors::spark::{ClientOptions, ServerAddress};
 use libra_actors::supervisor::{Node, NodeOptions, RestartPolicy};
 
 use crate::cluster::registry::FakeRegistry;
@@ -17,18 +17,18 @@ pub(crate) struct Fixture {
     pub(crate) spark: Spark,
     pub(crate) store: Store,
     pub(crate) board: Arc<Board>,
-    pub(crate) endpoint: String,
+    pub(crate) server: String,
 }
 
 impl Fixture {
     pub(crate) async fn new() -> Self {
         let spark = Spark::start().await;
-        let endpoint = Endpoint::parse(&spark.remote()).unwrap();
+        let address = ServerAddress::parse(&spark.remote()).unwrap();
         Self {
             registry: FakeRegistry::new(),
             store: Store::default(),
             board: Arc::default(),
-            endpoint: endpoint.name().to_owned(),
+            server: address.name().to_owned(),
             spark,
         }
     }
@@ -36,28 +36,28 @@ impl Fixture {
     /// Creates an open session with this owner.
     pub(crate) async fn with_session(owner: u64) -> Self {
         let fixture = Self::new().await;
-        fixture.registry.open_session(&fixture.endpoint, owner);
+        fixture.registry.open_session(&fixture.server, owner);
         fixture
     }
 
     pub(crate) async fn start(&self, lease: Option<lease::Setup>) -> Node {
-        let endpoint = Endpoint::parse(&self.spark.remote()).unwrap();
+        let address = ServerAddress::parse(&self.spark.remote()).unwrap();
         let mut options = options(&self.registry, lease);
-        let endpoint = Arc::new(endpoint);
-        options.endpoints = Arc::new(move |_| Ok(Some(Arc::clone(&endpoint))));
+        let address = Arc::new(address);
+        options.find_server = Arc::new(move |_| Ok(Some(Arc::clone(&address))));
         options.results = Arc::new(self.store.clone());
         options.live = Arc::clone(&self.board) as _;
         Node::start(options).await.unwrap()
     }
 }
 
-/// A node without endpoints.
+/// A node without servers.
 pub(crate) fn options(registry: &Arc<FakeRegistry>, lease: Option<lease::Setup>) -> NodeOptions {
     NodeOptions {
         registry: Arc::clone(registry) as _,
         results: Arc::new(Store::default()),
         live: Arc::new(Board::default()),
-        endpoints: Arc::new(|name| Err(format!("no token for {name}"))),
+        find_server: Arc::new(|name| Err(format!("no token for {name}"))),
         client: ClientOptions::default(),
         conf: DefaultConf::default(),
         restart: RestartPolicy {

@@ -12,7 +12,7 @@ use libra_proto::registry::{
     SessionRecord, SessionState, StatementRecord, StatementState, applied,
 };
 use libra_proto::types::{
-    Change, EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, SessionId,
+    Change, Epoch, JobId, NodeId, QueueEntry, QueueId, ServerDemand, SessionId,
 };
 use tokio::sync::{broadcast, watch};
 
@@ -86,15 +86,15 @@ impl FakeRegistry {
         self.leadership.send_replace(term);
     }
 
-    /// Creates the session, open on this endpoint and owned by this node.
-    pub(crate) fn open_session(&self, endpoint: &str, owner: u64) {
+    /// Creates the session, open on this server and owned by this node.
+    pub(crate) fn open_session(&self, server: &str, owner: u64) {
         let spark_session_id = "00000000-0000-4000-8000-000000000001";
         let session = SessionRecord {
             session_id: SESSION.to_owned(),
             state: SessionState::Open.into(),
             owner_node: owner,
             epoch: 1,
-            endpoint: endpoint.to_owned(),
+            server: server.to_owned(),
             spark_session_id: spark_session_id.to_owned(),
             incarnation: Some(Incarnation {
                 spark_session_id: spark_session_id.to_owned(),
@@ -404,16 +404,16 @@ impl RegistryPort for FakeRegistry {
         Some(view.session.epoch == epoch.0 && view.session.owner_node == NODE.0)
     }
 
-    fn endpoints_in_use(&self) -> Vec<String> {
+    fn servers_in_use(&self) -> Vec<String> {
         Vec::new()
     }
 
-    fn endpoints_waiting_for_pools(&self) -> Vec<String> {
+    fn servers_waiting_for_pools(&self) -> Vec<String> {
         Vec::new()
     }
 
-    fn demand(&self, _endpoint: &str) -> EndpointDemand {
-        EndpointDemand {
+    fn demand(&self, _server: &str) -> ServerDemand {
+        ServerDemand {
             slots: 0,
             taken: 0,
             order: SchedulingMode::Fair,

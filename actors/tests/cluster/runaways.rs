@@ -69,7 +69,7 @@ async fn a_kept_slot_becomes_free_when_the_tasks_have_ended() {
     fixture.registry.change(|view| {
         view.cleanups.push(CleanupRecord {
             job: 1,
-            endpoint: view.session.endpoint.clone(),
+            server: view.session.server.clone(),
             operation_id: operation(1),
             incarnation: view.session.incarnation.clone(),
             ..CleanupRecord::default()

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use libra_actors::spark::{SparkErrorKind, SparkSession};
 use libra_proto::registry::Incarnation;
 
-use super::support::{client, endpoint, id, open, open_with, run, ui};
+use super::support::{client, id, open, open_with, run, server_address, ui};
 
 #[tokio::test]
 async fn real_opening_learns_who_answers() {
@@ -20,7 +20,7 @@ async fn real_opening_learns_who_answers() {
     // If the driver uses another port than the configured one, Spark does not report it.
     let url = &incarnation.spark_ui_url;
     assert!(url.is_empty() || *url == ui(), "{url}");
-    assert_eq!(incarnation.spark_user_id, endpoint().user_id());
+    assert_eq!(incarnation.spark_user_id, server_address().user_id());
     assert_eq!(incarnation.opened_at_ms, 0);
     let key = "spark.sql.shuffle.partitions";
     let conf = opened

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libra_actors::ports::ResultPart;
 use libra_actors::spark::{
-    Body, Client, ClientOptions, Endpoint, ResponseStream, SparkError, SparkSession,
+    Body, Client, ClientOptions, ResponseStream, ServerAddress, SparkError, SparkSession,
 };
 use libra_proto::registry::Incarnation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -14,11 +14,11 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-pub(crate) fn endpoint() -> Endpoint {
+pub(crate) fn server_address() -> ServerAddress {
     let Ok(text) = std::env::var("LIBRA_TEST_SPARK") else {
         panic!("set LIBRA_TEST_SPARK to a Spark Connect server, such as sc://127.0.0.1:15002");
     };
-    Endpoint::parse(&text).unwrap()
+    ServerAddress::parse(&text).unwrap()
 }
 
 /// `http://host:port` of Spark's web UI.
@@ -33,7 +33,7 @@ pub(crate) fn id() -> String {
 }
 
 pub(crate) fn client() -> Client {
-    Client::new(&endpoint(), ClientOptions::default()).unwrap()
+    Client::new(&server_address(), ClientOptions::default()).unwrap()
 }
 
 pub(crate) struct Opened {

@@ -3,14 +3,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions, Endpoint, SparkErrorKind};
+use libra_actors::spark::{Client, ClientOptions, ServerAddress, SparkErrorKind};
 use libra_proto::registry::Incarnation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::support::{Opened, endpoint, executions, id, open, read, sleeper, unique};
+use super::support::{Opened, executions, id, open, read, server_address, sleeper, unique};
 
 const LIMIT: Duration = Duration::from_secs(1);
 
@@ -25,8 +25,8 @@ fn impatient() -> ClientOptions {
 }
 
 fn client_of(address: std::net::SocketAddr, options: ClientOptions) -> Client {
-    let endpoint = Endpoint::parse(&format!("sc://{address}/;user_id=libra")).unwrap();
-    Client::new(&endpoint, options).unwrap()
+    let server = ServerAddress::parse(&format!("sc://{address}/;user_id=libra")).unwrap();
+    Client::new(&server, options).unwrap()
 }
 
 fn somebody() -> Incarnation {
@@ -134,7 +134,10 @@ impl Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (mode, modes) = watch::channel(Mode::Carry);
-        let target = endpoint().name().trim_start_matches("sc://").to_owned();
+        let target = server_address()
+            .name()
+            .trim_start_matches("sc://")
+            .to_owned();
         let accepted = Arc::new(AtomicUsize::new(0));
         let counter = accepted.clone();
         tokio::spawn(async move {
@@ -246,7 +249,7 @@ async fn real_a_frozen_connection_is_replaced() {
 async fn real_a_silent_statement_is_waited_for_while_spark_answers() {
     let opened = open().await;
     let client = Client::new(
-        &endpoint(),
+        &server_address(),
         ClientOptions {
             idle_limit: Duration::from_millis(700),
             ..ClientOptions::default()

@@ -38,7 +38,7 @@ pub struct Session {
     /// The id of the session's Spark server, which `GET /sessions/{sessionId}/server` shows; `group/…` while the session
     /// is parked.
     #[schema(example = "sc://127.0.0.1:15002")]
-    pub endpoint: String,
+    pub server: String,
     /// The id of the session in Spark.
     pub spark_session_id: String,
     /// The id of the Spark application that runs the session.
@@ -128,10 +128,10 @@ pub struct Reset {
 pub struct Move {
     /// When the session moved.
     pub at: Timestamp,
-    /// The endpoint of the earlier Spark session.
+    /// The server of the earlier Spark session.
     #[schema(example = "sc://spark-1:15002")]
     pub from: String,
-    /// The endpoint of the later Spark session. It is the same if the server was restarted.
+    /// The server of the later Spark session. It is the same if the server was restarted.
     #[schema(example = "sc://spark-2:15002")]
     pub to: String,
     /// Why the session moved.

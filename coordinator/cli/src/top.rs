@@ -148,7 +148,7 @@ fn session(session: &Session) -> Fields {
         ("TOTAL", Cell::number(statements.total).optional()),
         ("NODE", Cell::number(session.owner.node_id)),
         ("USER", Cell::text(&session.user).optional()),
-        ("ENDPOINT", Cell::text(&session.endpoint).optional()),
+        ("SERVER", Cell::text(&session.server).optional()),
     ]
 }
 
@@ -244,7 +244,7 @@ mod tests {
                  "schedulingMode": "FIFO", "state": "paused", "queued": 12, "running": 5},
             ],
             "sessions": [{"sessionId": "default", "state": "busy", "mode": "SHARED", "user": "ann",
-                "endpoint": "sc://h:15002", "owner": {"nodeId": 1, "http": "h:8080"}, "epoch": 1,
+                "server": "sc://h:15002", "owner": {"nodeId": 1, "http": "h:8080"}, "epoch": 1,
                 "sparkSessionId": "s", "conf": {}, "createdAt": "2026-01-01T00:00:00.000Z",
                 "lastActivity": "2026-01-01T00:00:00.000Z", "activeStatements": [], "resets": [],
                 "statements": {"queued": 12, "running": 6, "total": 99}}],
@@ -280,7 +280,7 @@ POOL           STATE   RUNNING  QUEUED  LONGEST  WEIGHT  MINSHARE  MAX  ORDER
 default        active        1       0   1m 30s       1         2    -  FAIR
 high-priority  paused        5      12        -       3         4    8  FIFO
 
-SESSION  STATE  RUNNING  QUEUED  TOTAL  NODE  USER  ENDPOINT
+SESSION  STATE  RUNNING  QUEUED  TOTAL  NODE  USER  SERVER
 default  busy         6      12     99     1  ann   sc://h:15002
 
 RUNNING    TIME  TASKS  POOL     SESSION  USER  CODE

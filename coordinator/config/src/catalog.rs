@@ -10,7 +10,7 @@ use super::parse::{Allowed, some, text};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "spark.catalog")]
 pub struct Catalog {
-    /// Hive metastore of all applications that Libra starts, such as thrift://host:9083.
+    /// Hive metastore of all servers and batches that Libra starts, such as thrift://host:9083.
     #[key(one = some(metastore))]
     pub metastore: Option<String>,
     /// Folder or URL of its tables, such as s3://bucket/tables; unset = the default of each Spark.
@@ -19,7 +19,7 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Returns the Spark settings that make an application use this catalog.
+    /// Returns the Spark settings that make Spark use this catalog.
     pub fn conf(&self) -> BTreeMap<String, String> {
         let metastore = self.metastore.as_ref().map(|uris| {
             [

@@ -1,4 +1,4 @@
-//! `spark.launch`: how Libra starts Spark applications, and which settings sessions may change.
+//! `spark.launch`: how Libra starts servers and batches, and which settings sessions may change.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ pub struct Launch {
     /// Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
     #[key(one = some(text))]
     pub jar: Option<String>,
-    /// Settings of all applications, such as {spark.executor.memory: 2g}.
+    /// Settings of all servers and batches, such as {spark.executor.memory: 2g}.
     #[key(name = "config", default = "{}", map = insert_setting)]
     pub conf: BTreeMap<String, String>,
     /// The most that one session may ask for, such as {spark.executor.instances: 8}.
@@ -36,12 +36,12 @@ pub struct Launch {
     /// `*` matches any text.
     #[key(default = r#"["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]"#, list = names)]
     pub refuse: Vec<String>,
-    /// How long an idle application goes on while no coordinator answers.
+    /// How long an idle server goes on while no coordinator answers.
     #[key(name = "outlives-minutes", default = "5", one = |v| minutes(v, 0, TEN_YEARS))]
     pub outlives: Duration,
 }
 
-/// Where the driver of an application runs.
+/// Where the driver of a server or batch runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum DeployMode {
     /// In Spark's cluster.
@@ -56,7 +56,7 @@ const DEPLOY_MODES: [(&str, DeployMode); 2] = [
     ("client", DeployMode::Client),
 ];
 
-/// The kind of cluster on which applications run. The crate `libra-launch` has the code for each kind.
+/// The kind of cluster on which servers and batches run. The crate `libra-launch` has the code for each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manager {
     Local,
@@ -75,7 +75,7 @@ impl Manager {
         matches!(self, Self::Local | Self::LocalCluster)
     }
 
-    /// Whether an application gets all executors that fit into the cluster, unless its settings limit their number.
+    /// Whether a server gets all executors that fit into the cluster, unless its settings limit their number.
     pub(super) fn starts_all_executors(self) -> bool {
         matches!(self, Self::Standalone | Self::LocalCluster)
     }
@@ -159,7 +159,7 @@ fn local_cluster(master: &str) -> Option<Manager> {
 ///
 /// The first setting shortens the heartbeat interval, because only heartbeats report what a running task has read. The
 /// other settings end an executor whose task ignores a cancellation, let the executor's remaining tasks run again, and
-/// keep the application alive. These other settings have no effect in local mode.
+/// keep the server alive. These other settings have no effect in local mode.
 pub const STOP_SETTINGS: [(&str, &str); 8] = [
     ("spark.executor.heartbeatInterval", "2s"),
     ("spark.task.reaper.enabled", "true"),
@@ -171,7 +171,7 @@ pub const STOP_SETTINGS: [(&str, &str); 8] = [
     ("spark.executor.failuresValidityInterval", "1h"),
 ];
 
-/// Spark settings that only Libra sets, because they decide where an application runs and who can connect to it.
+/// Spark settings that only Libra sets, because they decide where a server runs and who can connect to it.
 const OWN_KEYS: [&str; 12] = [
     "spark.master",
     "spark.submit.*",
@@ -199,7 +199,7 @@ const FILE_KEYS: [&str; 7] = [
     "spark.driver.userClassPathFirst",
 ];
 
-/// Checks that operators may set this Spark key for the applications that Libra starts. Returns the key.
+/// Checks that operators may set this Spark key for the servers and batches that Libra starts. Returns the key.
 pub(super) fn launch_key(key: &str) -> Result<String, String> {
     // Operators may choose the ports of Spark's own connections, for example because of a firewall.
     let is_port = key.ends_with(".port") && !key.starts_with("spark.connect.");
@@ -243,9 +243,9 @@ impl Launch {
         ))
     }
 
-    /// Returns all settings of an application. `defaults` are the settings in `spark.config`. `own` are the session's
+    /// Returns all settings of a server or batch. `defaults` are the settings in `spark.config`. `own` are the session's
     /// settings, which override all others.
-    pub fn conf_of_application(
+    pub fn conf_of_driver(
         &self,
         defaults: &BTreeMap<String, String>,
         own: &BTreeMap<String, String>,

@@ -129,7 +129,7 @@ impl Launch {
         refusal.map_or(meaning, BatchKey::Refused)
     }
 
-    /// Why a Livy session with an application of its own ignores this key; `None` if the key counts, or is refused.
+    /// Why a Livy session with a server of its own ignores this key; `None` if the key counts, or is refused.
     pub fn ignored_in_livy_session(&self, key: &str) -> Option<&'static str> {
         let is_refused_by_default =
             |it: &String| ONLY_FOR_SESSIONS.contains(&it.as_str()) && matches(it, key);

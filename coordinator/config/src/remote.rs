@@ -1,4 +1,4 @@
-//! Connection strings of Spark Connect endpoints.
+//! Connection strings of Spark Connect servers.
 
 use std::fmt;
 use std::str::FromStr;
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_of_the_contract_are_taken() {
+    fn servers_of_the_contract_are_taken() {
         for good in [
             "sc://127.0.0.1:15002",
             "sc://spark",

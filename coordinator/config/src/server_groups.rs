@@ -70,7 +70,7 @@ impl Config {
     }
 
     /// Whether the group `default` has exclusive servers with limited resources.
-    pub fn limits_applications(&self) -> bool {
+    pub fn limits_exclusive_servers(&self) -> bool {
         default_group(self, Sharing::Auto).is_exclusive() && !self.spark.launch.limits.is_empty()
     }
 }
@@ -131,12 +131,7 @@ fn allowed_keys() -> String {
 /// All Spark settings of a server whose own settings are `own`.
 fn conf_of(config: &Config, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut conf = config.spark.catalog.conf();
-    conf.extend(
-        config
-            .spark
-            .launch
-            .conf_of_application(&config.spark.conf, own),
-    );
+    conf.extend(config.spark.launch.conf_of_driver(&config.spark.conf, own));
     conf
 }
 

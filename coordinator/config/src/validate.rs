@@ -242,7 +242,7 @@ fn remotes(config: &Config) -> Option<Contradiction> {
     } else {
         &["spark.remote", "spark.server-groups"]
     };
-    contradiction(keys, "names an endpoint twice; allowed: each once")
+    contradiction(keys, "names a server twice; allowed: each once")
 }
 
 fn origins(config: &Config) -> Option<Contradiction> {

@@ -38,7 +38,7 @@ const MERGE: &str = "MERGE INTO mydata t USING (SELECT 1 AS id) s ON t.id = s.id
 const SLEEP: &str = r#"(SELECT reflect(\"java.lang.Thread\", \"sleep\", 60000L) FROM range(1))"#;
 /// The session that creates the tables in ISOLATED mode.
 const TABLES_SESSION: &str = "libra-dev";
-/// The example sessions for the option `--isolated`. Each session has its own application.
+/// The example sessions for the option `--isolated`. Each session has its own server.
 const USERS: [&str; 2] = ["user-alice", "user-bob"];
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long a failed statement is retried. A session that is left from an earlier start of `libra dev` fails at first,
@@ -85,7 +85,7 @@ pub(crate) fn prepare(
     }
     if options.isolated {
         let users = USERS.join(" and ");
-        say(&format!("starting the Spark applications of {users}"));
+        say(&format!("starting the Spark servers of {users}"));
         std::thread::scope(|scope| {
             let started = USERS.map(|user| scope.spawn(|| sql.run(user, "SELECT 1")));
             let ended = started.into_iter().map(|user| user.join());
@@ -191,7 +191,7 @@ fn commands(
         ),
         Backend::Cluster(cluster) => writeln!(
             text,
-            "The Spark applications of {}: {}",
+            "The Spark servers of {}: {}",
             USERS.join(" and "),
             cluster.ui()
         ),

@@ -1,7 +1,7 @@
 //! `--table-format` and `--warehouse`.
 //!
 //! With these options the data folder gets a `SPARK_HOME` of its own: links to pyspark's files, and what
-//! `deploy/spark/lake.py` adds. The server, the metastore, batches and applications all start from there, so all have
+//! `deploy/spark/lake.py` adds. Servers, batches and the metastore all start from there, so all have
 //! the same jars and settings.
 //!
 //! **Invariant:** the keys of the store are only in environment variables, never in a file, a setting or an argument.

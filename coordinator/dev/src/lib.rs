@@ -273,7 +273,7 @@ pub(crate) enum Backend {
 }
 
 impl Backend {
-    /// Environment variables for the coordinators. The endpoint's token is passed in a variable, because an argument
+    /// Environment variables for the coordinators. The server's token is passed in a variable, because an argument
     /// would be visible in process lists.
     fn environment(&self) -> drivers::Variables {
         let remote = |remote: String| vec![("LIBRA_SPARK_REMOTE", remote)];

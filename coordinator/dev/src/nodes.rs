@@ -86,7 +86,7 @@ impl Nodes {
                     set(&format!("libra.cluster.peers.{peer}"), address);
                 }
             }
-            // Batches and applications need the extension of the table format too.
+            // Batches and launched servers need the extension of the table format too.
             for (key, value) in &settings.conf {
                 if options.table_format.is_some() && key == crate::lake::EXTENSIONS_KEY {
                     set(&format!("spark.config.{key}"), value.clone());

@@ -18,7 +18,7 @@ Options:
       --nodes <1-9>          Number of coordinators [default: 1]
       --port <PORT>          REST port of the first coordinator; the others use the next ports [default: 8080]
       --mode <MODE>          Session mode: SHARED or ISOLATED [default: SHARED]
-      --isolated             ISOLATED, with a Spark application for each session in a small cluster
+      --isolated             ISOLATED, with a Spark server for each session in a small cluster
       --elastic              No fixed Spark server: Libra starts up to three with the load, and ends idle ones
       --table-format <NAME>  Format of new tables: delta or iceberg. Selects a Spark that runs it [default: Parquet files]
       --warehouse <URL>      Keeps the tables in an object store: s3a://bucket/path. Reads AWS_ENDPOINT_URL, AWS_REGION,
@@ -44,7 +44,7 @@ pub(crate) struct Options {
     pub(crate) spark_remote: Option<String>,
     pub(crate) no_tables: bool,
     pub(crate) install_only: bool,
-    /// Whether to start a Spark application for each session, instead of one server for all.
+    /// Whether to start a Spark server for each session, instead of one server for all.
     pub(crate) isolated: bool,
     /// Whether the coordinators launch shared servers with the load, instead of using a fixed one.
     pub(crate) elastic: bool,
@@ -164,7 +164,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
     }
     ensure!(
         !options.isolated || options.spark_remote.is_none(),
-        "--isolated starts a Spark application for each session: --spark-remote has no use"
+        "--isolated starts a Spark server for each session: --spark-remote has no use"
     );
     ensure!(
         !options.has_lake() || options.spark_remote.is_none(),
@@ -335,7 +335,7 @@ pub(crate) mod tests {
             (&["--colour"], "invalid option '--colour'"),
             (
                 &["--isolated", "--spark-remote", "sc://x"],
-                "--isolated starts a Spark application for each session: --spark-remote has no use",
+                "--isolated starts a Spark server for each session: --spark-remote has no use",
             ),
         ] {
             let error = parsed(arguments).unwrap_err().to_string();

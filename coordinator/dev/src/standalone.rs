@@ -43,7 +43,7 @@ impl Standalone {
         stop: &Stop,
     ) -> Result<Self> {
         let folder = settings.data_dir.join("standalone");
-        // The applications of the last start are gone, so their files are useless.
+        // The servers of the last start are gone, so their files are useless.
         remove(&folder)?;
         fs::create_dir_all(&folder)
             .with_context(|| format!("cannot write to {}", folder.display()))?;

@@ -30,18 +30,18 @@ impl BackgroundService {
         self.servers.rest_urls(Some(first))
     }
 
-    /// Chooses the endpoint for a new session of the group `default`. Fails if no endpoint can take one.
-    pub fn next_endpoint(&self) -> Result<String, ServiceError> {
-        self.servers.next_endpoint(DEFAULT_GROUP)
+    /// Chooses the server for a new session of the group `default`. Fails if no server can take one.
+    pub fn next_server(&self) -> Result<String, ServiceError> {
+        self.servers.next_server(DEFAULT_GROUP)
     }
 
     /// The plug-in's latest report about an operation.
-    pub fn spark_operation(&self, endpoint: &str, id: &str) -> Option<Arc<SparkOperation>> {
-        self.servers.spark_operation(endpoint, id)
+    pub fn spark_operation(&self, server: &str, id: &str) -> Option<Arc<SparkOperation>> {
+        self.servers.spark_operation(server, id)
     }
 
     /// What an operation has consumed so far.
-    pub fn measured_usage(&self, endpoint: &str, operation_id: &str) -> Option<MeasuredUsage> {
-        self.statements.measured_usage(endpoint, operation_id)
+    pub fn measured_usage(&self, server: &str, operation_id: &str) -> Option<MeasuredUsage> {
+        self.statements.measured_usage(server, operation_id)
     }
 }

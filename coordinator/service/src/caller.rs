@@ -4,7 +4,7 @@
 //! |---|---|---|---|
 //! | sessions, statements | all | their own, and the shared session | see all, change nothing |
 //! | results | all | their own | none |
-//! | pools, settings, endpoints, nodes | read and change | read pools and nodes | read |
+//! | pools, settings, servers, nodes | read and change | read pools and nodes | read |
 //!
 //! `deploy/docs/security.md` has the whole table.
 

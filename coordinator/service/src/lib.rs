@@ -4,7 +4,7 @@
 //! The node itself and its background tasks have a [`BackgroundService`], which can do more.
 //!
 //! Each subject has a folder: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
-//! applications), `cluster` (use cases of operators), `users`, `auth` and `audit`. All of them use `registry` and `error`.
+//! their groups), `cluster` (use cases of operators), `users`, `auth` and `audit`. All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node
 //! has applied the change. Every wait ends at the caller's deadline.
@@ -95,8 +95,8 @@ pub use sessions::losses::{losses, reasons_to_stay};
 pub use sessions::moves::MoveOutcome;
 pub use sessions::{NewSession, SessionFilter, SessionPage};
 pub use snapshots::{SessionSnapshot, StatementSnapshot};
+pub use spark::directory::{Defect, PortState, ServerDirectory, servers_of_file};
 pub use spark::drivers::{end_failed_server, end_lost_server, put_server};
-pub use spark::endpoints::{Defect, Endpoints, PortState, servers_of_file};
 pub use spark::group_load::GroupLoad;
 pub use spark::names::NameQuery;
 pub use spark::placement::launch_conf;

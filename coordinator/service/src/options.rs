@@ -9,7 +9,7 @@ use libra_config::Config;
 use libra_proto::types::NodeId;
 
 use crate::NodeIdentity;
-use crate::{Endpoints, NodeWatch};
+use crate::{NodeWatch, ServerDirectory};
 
 /// What the service needs to know about its node.
 #[derive(Debug, Clone)]
@@ -17,7 +17,7 @@ pub struct ServiceOptions {
     pub node_id: NodeId,
     /// Name of the cluster (`libra.cluster.name`).
     pub cluster_name: String,
-    pub endpoints: Endpoints,
+    pub servers: ServerDirectory,
     /// Monitors the other nodes.
     pub watch: Option<Arc<dyn NodeWatch>>,
     /// Configuration file of this node. The cluster's settings take precedence.
@@ -31,17 +31,17 @@ pub struct ServiceOptions {
 #[derive(Debug, Clone)]
 pub struct ProcessInfo {
     pub identity: NodeIdentity,
-    /// State of Libra's plug-in for Spark on each endpoint.
+    /// State of Libra's plug-in for Spark on each server.
     pub plugins: Plugins,
 }
 
 impl ServiceOptions {
     /// Options with default values.
-    pub fn new(node_id: NodeId, cluster_name: impl Into<String>, endpoints: Endpoints) -> Self {
+    pub fn new(node_id: NodeId, cluster_name: impl Into<String>, servers: ServerDirectory) -> Self {
         Self {
             node_id,
             cluster_name: cluster_name.into(),
-            endpoints,
+            servers,
             watch: None,
             config: Arc::default(),
             leader_wait: Duration::from_secs(2),

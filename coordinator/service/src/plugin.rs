@@ -9,7 +9,7 @@ pub const JAR_PATH: &str = "/spark/libra-spark.jar";
 
 /// Returns the folder for the output of drivers and for the plug-in's jar.
 pub fn folder(config: &Config) -> PathBuf {
-    config.node.data_dir.join("applications")
+    config.node.data_dir.join("servers")
 }
 
 /// Returns the link in [`folder`] to the jar that the REST port offers. The node sets it before it launches a driver.

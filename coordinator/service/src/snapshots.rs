@@ -129,7 +129,7 @@ impl StatementService {
         let session = session.ok().and_then(|id| registry.session(&id));
         let resets = session.and_then(|s| s.resets.last()).map_or(0, |r| r.at_ms);
         let measured = || {
-            let measured = self.measured_usage(&record.endpoint, &record.operation_id);
+            let measured = self.measured_usage(&record.server, &record.operation_id);
             measured.filter(|it| it.has_tasks || it.usage.tasks > 0)
         };
         StatementSnapshot {
@@ -162,7 +162,7 @@ impl SessionService {
     ) -> SessionSnapshot {
         let mut snapshot = session_snapshot(registry, record);
         if record.state() == SessionState::Starting
-            && let Some(defect) = self.servers.describe_defect(&record.endpoint)
+            && let Some(defect) = self.servers.describe_defect(&record.server)
         {
             snapshot.record.error = Some(ErrorClass::SparkUnreachable.error(defect));
         }
@@ -207,7 +207,7 @@ fn session_snapshot(registry: &Registry, record: &SessionRecord) -> SessionSnaps
             .as_ref()
             .and_then(|id| registry.session_state(id).cloned()),
         server: registry
-            .server_at(&record.endpoint)
+            .server_at(&record.server)
             .filter(|_| record.state().is_live())
             .cloned(),
         record: record.clone(),

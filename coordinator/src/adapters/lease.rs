@@ -17,7 +17,7 @@ use libra_actors::ports::{LeasePort, RegistryPort, RenewError};
 use libra_proto::types::NodeId;
 use libra_raft::Handle;
 use libra_service::clock::now_ms;
-use libra_service::{Endpoints, NodeIdentity, RaftRegistry};
+use libra_service::{NodeIdentity, RaftRegistry, ServerDirectory};
 use libra_storage::Threads;
 use libra_storage::peer::Peers;
 use tokio::sync::Semaphore;
@@ -79,7 +79,7 @@ pub(crate) struct RenewalContext {
     pub(crate) peers: Peers,
     pub(crate) leases: NodeLeases,
     pub(crate) identity: NodeIdentity,
-    pub(crate) endpoints: Endpoints,
+    pub(crate) servers: ServerDirectory,
     /// Maximum wait for the leader's answer to a renewal.
     pub(crate) timeout: Duration,
 }
@@ -114,7 +114,7 @@ impl LeasePort for RaftLease {
         let renewal = Renewal {
             node_id: context.registry.node_id(),
             boot_id: context.identity.boot_id(),
-            unreachable: context.endpoints.down().collect(),
+            unreachable: context.servers.down().collect(),
         };
         match context.handle.leader() {
             None => Err(unanswered("no leader is known".to_owned())),

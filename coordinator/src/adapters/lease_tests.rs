@@ -50,7 +50,7 @@ impl SingleNode {
             peers: Peers::new(PeerOptions::new(peer_identity), node.handle()),
             leases: NodeLeases::new(node.handle()),
             identity: identity.clone(),
-            endpoints: Endpoints::new(
+            servers: ServerDirectory::new(
                 node.handle(),
                 Vec::new(),
                 &libra_config::Config::default(),
@@ -133,7 +133,7 @@ async fn what_the_leader_told_is_known_where_nobody_counts() {
     assert_eq!(leases.unreachable(), []);
     let answer = vec![libra_proto::registry::Unreachable {
         node_id: 2,
-        endpoint: "spark-1".to_owned(),
+        server: "spark-1".to_owned(),
     }];
     leases.clone().set_unreachable(answer.clone());
     assert_eq!(leases.unreachable(), answer);

@@ -106,7 +106,7 @@ impl Leader<'_> {
         let launch = config.batch_launch().unwrap_or_default();
         for batch in unplaced {
             let program = batch.program.clone().unwrap_or_default();
-            let conf = launch.conf_of_application(&config.spark.conf, &program.conf);
+            let conf = launch.conf_of_driver(&config.spark.conf, &program.conf);
             let (key, usual) = DRIVER_MEMORY;
             let memory = conf.get(key).map_or(usual, String::as_str);
             let launch = batch.launch.clone().unwrap_or_default();

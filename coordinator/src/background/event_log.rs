@@ -152,7 +152,7 @@ impl EventLog {
         let is_owner = session.owner_node == self.node.0;
         match kind {
             Kind::SessionCreated(it) if it.owner_node == self.node.0 => {
-                let (epoch, endpoint) = (it.epoch, &it.endpoint);
+                let (epoch, server) = (it.epoch, &it.server);
                 // A reopened session keeps its first creation time.
                 let is_new = session.created_at_ms == at_ms;
                 let what = if is_new { "created" } else { "reopened" };
@@ -162,7 +162,7 @@ impl EventLog {
                     user,
                     mode,
                     epoch,
-                    endpoint,
+                    server,
                     log_index,
                     "session {what}"
                 );
@@ -182,14 +182,14 @@ impl EventLog {
             }
             Kind::SessionReset(it) if is_owner && !it.continues_on.is_empty() => {
                 count("moved");
-                let (epoch, reason, endpoint) = (session.epoch, &it.reason, &it.continues_on);
+                let (epoch, reason, server) = (session.epoch, &it.reason, &it.continues_on);
                 tracing::info!(
                     session_id,
                     user,
                     mode,
                     epoch,
                     reason,
-                    endpoint,
+                    server,
                     log_index,
                     "session continues in another Spark session, with the same state"
                 );

@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Time between two calls to a server without a usable plug-in.
 const NO_PLUGIN_PAUSE: Duration = Duration::from_secs(3);
 
-/// The name of an endpoint, and the id of its server if Libra has launched it.
+/// The name of a server, and its id if Libra has launched it.
 type Server = (String, String);
 /// When this leader first saw the sequence number of each process. The clock of the registry could jump.
 type HeardAt = BTreeMap<(String, u64), Instant>;
@@ -66,9 +66,9 @@ pub(crate) async fn run(
 }
 
 fn servers_in_use(service: &BackgroundService) -> BTreeSet<Server> {
-    let names = service.options().endpoints.with_exclusive().into_iter();
+    let names = service.options().servers.with_exclusive().into_iter();
     service.view(|registry| {
-        // A write goes on when its endpoint is removed.
+        // A write goes on when its server is removed.
         let owners = registry.locks().map(|(owner, _)| &owner.server);
         let names = names.chain(owners.filter(|it| it.starts_with("sc://")).cloned());
         let with_id = names.map(|name| {
@@ -118,14 +118,14 @@ async fn answer(
     registry_id: String,
     options: ClientOptions,
 ) {
-    let endpoints = &service.options().endpoints;
+    let servers = &service.options().servers;
     loop {
-        let endpoint = endpoints.of_session(&server.0).ok().flatten();
-        let endpoint = endpoint.filter(|_| !endpoints.refuses_connections(&server.0));
-        if let Some(client) = endpoint.and_then(|it| Client::new(&it, options).ok()) {
+        let address = servers.of_session(&server.0).ok().flatten();
+        let address = address.filter(|_| !servers.refuses_connections(&server.0));
+        if let Some(client) = address.and_then(|it| Client::new(&it, options).ok()) {
             let Err(error) = answer_until_failure(&service, &client, &server, &registry_id).await;
-            tracing::debug!(endpoint = server.0, %error, "cannot ask Spark for its locks");
-            if endpoints
+            tracing::debug!(server = server.0, %error, "cannot ask Spark for its locks");
+            if servers
                 .defect(&server.0)
                 .is_some_and(|it| it.code == ErrorCode::SparkUnusable)
             {
@@ -139,7 +139,7 @@ async fn answer(
 async fn answer_until_failure(
     service: &BackgroundService,
     client: &Client,
-    (name, application_id): &Server,
+    (name, server_id): &Server,
     registry_id: &str,
 ) -> Result<std::convert::Infallible, Box<dyn std::error::Error + Send + Sync>> {
     let mut answer = LockAnswer {
@@ -149,9 +149,7 @@ async fn answer_until_failure(
     loop {
         // Read before the call: only a process that was there earlier can have been replaced by the one that answers.
         let earlier: Vec<LockOwner> = service.view(|registry| {
-            let fixed = registry
-                .lock_owners()
-                .filter(|it| it.application_id.is_empty());
+            let fixed = registry.lock_owners().filter(|it| it.server_id.is_empty());
             fixed.filter(|it| it.server == *name).cloned().collect()
         });
         let Some(report) = client.exchange_locks(&answer).await? else {
@@ -164,7 +162,7 @@ async fn answer_until_failure(
         let owner = LockOwner {
             process: report.process.clone(),
             server: name.clone(),
-            application_id: application_id.clone(),
+            server_id: server_id.clone(),
             ..LockOwner::default()
         };
         answer = service.sync_locks(owner, &report).await?;

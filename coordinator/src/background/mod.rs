@@ -6,7 +6,7 @@
 //! - `session_moves`: continues sessions on other Spark servers when theirs has ended, is drained or is full.
 //! - `scaling`: decides which servers each server group has. `released_uploads`: cleans up after parked sessions.
 //! - `locks`: the locks and versions of tables.
-//! - `probes`: health of the Spark endpoints and of the disk.
+//! - `probes`: health of the Spark servers and of the disk.
 //! - `event_log`: log lines and counters for events. `leader_note`: the log entry of a new leader.
 //! - `first_token`: the first administrator's token. `read_limits`: stops statements that read too much.
 //! - `usage`: records what ended statements have consumed. `rights`: commits grants, and records missing rights.
@@ -77,7 +77,7 @@ impl BackgroundTasks {
     }
 }
 
-/// Reopens the shared session after a failure, and moves it away from an endpoint that is drained.
+/// Reopens the shared session after a failure, and moves it away from a server that is drained.
 pub(crate) async fn keep_shared_session(registry: RaftRegistry, service: BackgroundService) {
     let mut clock = libra_actors::every(SHARED_SESSION_INTERVAL);
     loop {
@@ -89,22 +89,22 @@ pub(crate) async fn keep_shared_session(registry: RaftRegistry, service: Backgro
         if leaving.is_none() && registry.shared_session_is_live() {
             continue;
         }
-        let Ok(endpoint) = service.next_endpoint() else {
+        let Ok(server) = service.next_server() else {
             continue;
         };
         if let Some((session_id, epoch)) = leaving {
             let relocate = RelocateSession {
                 session_id,
                 epoch,
-                endpoint,
+                server,
                 spark_session_id: Uuid::new_v4().to_string(),
             };
             let relocate = command::Kind::RelocateSession(relocate);
             let relocated = registry.propose(relocate).await;
-            tracing::debug!(?relocated, "shared session leaves a drained endpoint");
+            tracing::debug!(?relocated, "shared session leaves a drained server");
             continue;
         }
-        match bootstrap::ensure_shared_session(&registry, &endpoint).await {
+        match bootstrap::ensure_shared_session(&registry, &server).await {
             Ok(()) => tracing::debug!("shared session reopened"),
             Err(error) => tracing::warn!(%error, "cannot reopen the shared session"),
         }

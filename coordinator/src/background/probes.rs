@@ -1,4 +1,4 @@
-//! Health of the Spark endpoints, their metastore and the disk, for `/actuator/health`. New sessions go only to healthy endpoints.
+//! Health of the Spark servers, their metastore and the disk, for `/actuator/health`. New sessions go only to healthy servers.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,24 +8,24 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use libra_actors::Dial;
 use libra_actors::panic_exit::spawn_task;
-use libra_actors::spark::{Client, ClientOptions, Endpoint};
+use libra_actors::spark::{Client, ClientOptions, ServerAddress};
 use libra_config::Config;
-use libra_service::{ComponentHealth, Defect, Endpoints, HealthProbe, PortState};
+use libra_service::{ComponentHealth, Defect, HealthProbe, PortState, ServerDirectory};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Time between two connection attempts to an endpoint.
+/// Time between two connection attempts to a server.
 const PORT_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum duration of a connection attempt.
 const PORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often [`Probes::first_round`] checks whether all endpoints have been probed.
+/// How often [`Probes::first_round`] checks whether all servers have been probed.
 const FIRST_ROUND_PAUSE: Duration = Duration::from_millis(20);
-/// Time between two calls that check whether the SparkContext of an endpoint runs.
+/// Time between two calls that check whether the SparkContext of a server runs.
 const CONTEXT_INTERVAL: Duration = Duration::from_secs(3);
-/// Maximum duration of a call that checks whether the SparkContext of an endpoint runs.
+/// Maximum duration of a call that checks whether the SparkContext of a server runs.
 const CONTEXT_TIMEOUT: Duration = Duration::from_secs(3);
-/// An endpoint that has not answered for this long counts as down, even if its port is open. A full garbage collection
+/// A server that has not answered for this long counts as down, even if its port is open. A full garbage collection
 /// in Spark takes less time than this limit.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 const STOPPED: &str = "its SparkContext has stopped";
@@ -36,19 +36,19 @@ const MIN_FREE_BYTES: u64 = 64 << 20;
 /// Tries to connect to a port of a host.
 pub type PortProbe = fn(String, u16) -> BoxFuture<'static, PortState>;
 
-/// Checks the health of the Spark endpoints and of the disk in the background, until this value is dropped.
+/// Checks the health of the Spark servers and of the disk in the background, until this value is dropped.
 pub(crate) struct Probes {
     /// The components that `/actuator/health` shows.
     pub(crate) health: Vec<Arc<dyn HealthProbe>>,
-    endpoints: Endpoints,
+    servers: ServerDirectory,
     _tasks: [AbortOnDropHandle<()>; 2],
 }
 
 impl Probes {
-    /// Starts to probe the endpoints.
+    /// Starts to probe the servers.
     pub(crate) fn start(
         config: &Config,
-        endpoints: Endpoints,
+        servers: ServerDirectory,
         port_probe: PortProbe,
         dial: Dial,
     ) -> Self {
@@ -56,33 +56,33 @@ impl Probes {
             data_dir: config.node.data_dir.clone(),
         };
         let spark = SparkProbe {
-            endpoints: endpoints.clone(),
+            servers: servers.clone(),
         };
-        let ports = probe_ports(endpoints.clone(), port_probe);
+        let ports = probe_ports(servers.clone(), port_probe);
         let ports = spawn_task("port-probe", ports);
         let metastore = Arc::new(MetastoreProbe::default());
-        let contexts = check_contexts(endpoints.clone(), dial, Arc::clone(&metastore));
+        let contexts = check_contexts(servers.clone(), dial, Arc::clone(&metastore));
         let contexts = spawn_task("spark-probe", contexts);
         Self {
             health: vec![Arc::new(spark), Arc::new(disk), metastore],
-            endpoints,
+            servers,
             _tasks: [ports, contexts],
         }
     }
 
-    /// Waits until each endpoint has been probed once, but not longer than [`PORT_TIMEOUT`].
+    /// Waits until each server has been probed once, but not longer than [`PORT_TIMEOUT`].
     pub(crate) async fn first_round(&self) {
         let deadline = Instant::now() + PORT_TIMEOUT;
-        let is_known = |name: &String| self.endpoints.is_up(name).is_some();
-        while !self.endpoints.names().iter().all(is_known) && Instant::now() < deadline {
+        let is_known = |name: &String| self.servers.is_up(name).is_some();
+        while !self.servers.names().iter().all(is_known) && Instant::now() < deadline {
             sleep(FIRST_ROUND_PAUSE).await;
         }
     }
 }
 
-/// Shows which endpoints accept connections and run statements.
+/// Shows which servers accept connections and run statements.
 struct SparkProbe {
-    endpoints: Endpoints,
+    servers: ServerDirectory,
 }
 
 impl HealthProbe for SparkProbe {
@@ -90,20 +90,20 @@ impl HealthProbe for SparkProbe {
         "spark"
     }
 
-    /// Up if at least one endpoint is up, or if Libra can launch a server when one is needed.
+    /// Up if at least one server is up, or if Libra can launch a server when one is needed.
     fn check(&self) -> Option<ComponentHealth> {
         let mut health = ComponentHealth {
-            up: self.endpoints.can_launch(),
+            up: self.servers.can_launch(),
             ..ComponentHealth::default()
         };
-        if let Some([applications, ready, standby]) = self.endpoints.exclusive_servers() {
+        if let Some([total, ready, spares]) = self.servers.exclusive_servers() {
             health = health
-                .with("applications", applications)
-                .with("applicationsReady", ready)
-                .with("standbyReady", standby);
+                .with("exclusiveServers", total)
+                .with("exclusiveServersReady", ready)
+                .with("sparesReady", spares);
         }
-        for name in self.endpoints.names() {
-            let up = self.endpoints.is_up(&name) == Some(true);
+        for name in self.servers.names() {
+            let up = self.servers.is_up(&name) == Some(true);
             health.up |= up;
             health = health.with(&name, if up { "UP" } else { "DOWN" });
         }
@@ -114,7 +114,7 @@ impl HealthProbe for SparkProbe {
 /// Shows whether the shared Spark servers can use their remote metastores. Only Spark needs to reach those.
 #[derive(Default)]
 struct MetastoreProbe {
-    /// What each endpoint with such a metastore has reported; an empty text if the metastore works.
+    /// What each server with such a metastore has reported; an empty text if the metastore works.
     problems: Mutex<BTreeMap<String, String>>,
 }
 
@@ -143,62 +143,62 @@ impl HealthProbe for MetastoreProbe {
     }
 }
 
-async fn probe_ports(endpoints: Endpoints, port_probe: PortProbe) {
+async fn probe_ports(servers: ServerDirectory, port_probe: PortProbe) {
     let mut clock = libra_actors::every(PORT_INTERVAL);
     loop {
         clock.tick().await;
-        let names = endpoints.names();
-        endpoints.retain(&names);
+        let names = servers.names();
+        servers.retain(&names);
         let probes = names
             .iter()
-            .map(|name| probe_port(&endpoints, name, port_probe));
+            .map(|name| probe_port(&servers, name, port_probe));
         join_all(probes).await;
     }
 }
 
-async fn probe_port(endpoints: &Endpoints, name: &str, port_probe: PortProbe) {
-    let (port, reason) = match endpoints.find(name) {
-        Ok(endpoint) => {
-            let probed = port_probe(endpoint.host().to_owned(), endpoint.port());
+async fn probe_port(servers: &ServerDirectory, name: &str, port_probe: PortProbe) {
+    let (port, reason) = match servers.find(name) {
+        Ok(address) => {
+            let probed = port_probe(address.host().to_owned(), address.port());
             let port = timeout(PORT_TIMEOUT, probed).await;
             (port.unwrap_or(PortState::Unreachable), None)
         }
         Err(reason) => (PortState::Unreachable, Some(reason)),
     };
-    if endpoints.set_port(name, port) {
+    if servers.set_port(name, port) {
         let up = port == PortState::Open;
-        tracing::info!(endpoint = name, up, reason, "Spark Connect endpoint");
+        tracing::info!(server = name, up, reason, "Spark Connect server");
     }
 }
 
-/// Checks whether the SparkContext runs, on all endpoints that accept connections. Never returns.
-async fn check_contexts(endpoints: Endpoints, dial: Dial, metastore: Arc<MetastoreProbe>) {
+/// Checks whether the SparkContext runs, on all servers that accept connections. Never returns.
+async fn check_contexts(servers: ServerDirectory, dial: Dial, metastore: Arc<MetastoreProbe>) {
     let mut contexts: BTreeMap<String, ContextCheck> = BTreeMap::new();
     let mut clock = libra_actors::every(CONTEXT_INTERVAL);
     loop {
         clock.tick().await;
-        let names = endpoints.names();
+        let names = servers.names();
         contexts.retain(|name, _| names.contains(name));
         for name in names {
-            let connects = endpoints.accepts_connections(&name);
-            match endpoints.find(&name) {
-                Ok(endpoint) if connects => {
+            let connects = servers.accepts_connections(&name);
+            match servers.find(&name) {
+                Ok(address) if connects => {
                     let known = contexts.remove(&name);
-                    let known = known.filter(|it| it.client.endpoint() == endpoint.as_ref());
-                    let check = known.or_else(|| ContextCheck::new(&endpoint, dial));
+                    let known = known.filter(|it| it.client.address() == address.as_ref());
+                    let check = known.or_else(|| ContextCheck::new(&address, dial));
                     contexts.extend(check.map(|it| (name, it)));
                 }
                 _ => {
                     // The Spark server has stopped or is restarting, so earlier checks of its SparkContext no longer
                     // count.
                     contexts.remove(&name);
-                    endpoints.set_dead(&name, None);
-                    endpoints.set_catalog(&name, None);
+                    servers.set_dead(&name, None);
+                    servers.set_catalog(&name, None);
                 }
             }
         }
         let checks = contexts.iter_mut();
-        join_all(checks.map(|(name, check)| check_context(&endpoints, name, check))).await;
+        join_all(checks.map(|(name, check)| check_context(&servers, name, check))).await;
         let reported = contexts
             .iter()
             .filter_map(|(name, it)| Some((name.clone(), it.metastore_problem.clone()?)));
@@ -206,13 +206,13 @@ async fn check_contexts(endpoints: Endpoints, dial: Dial, metastore: Arc<Metasto
     }
 }
 
-async fn check_context(endpoints: &Endpoints, name: &str, check: &mut ContextCheck) {
+async fn check_context(servers: &ServerDirectory, name: &str, check: &mut ContextCheck) {
     let defect = check.defect().await;
-    endpoints.set_catalog(name, check.catalog_id.as_deref());
-    if endpoints.set_dead(name, defect.as_ref()) {
+    servers.set_catalog(name, check.catalog_id.as_deref());
+    if servers.set_dead(name, defect.as_ref()) {
         match &defect {
-            Some(defect) => tracing::warn!(endpoint = name, "{}", defect.describe(name)),
-            None => tracing::info!(endpoint = name, up = true, "Spark Connect endpoint"),
+            Some(defect) => tracing::warn!(server = name, "{}", defect.describe(name)),
+            None => tracing::info!(server = name, up = true, "Spark Connect server"),
         }
     }
     if defect.is_some() {
@@ -225,7 +225,7 @@ async fn check_context(endpoints: &Endpoints, name: &str, check: &mut ContextChe
     }
 }
 
-/// Checks whether the SparkContext of one endpoint runs, and whether Libra can use the server.
+/// Checks whether the SparkContext of one server runs, and whether Libra can use the server.
 struct ContextCheck {
     client: Client,
     answered_at: Instant,
@@ -240,13 +240,13 @@ struct ContextCheck {
 }
 
 impl ContextCheck {
-    fn new(endpoint: &Endpoint, dial: Dial) -> Option<Self> {
+    fn new(address: &ServerAddress, dial: Dial) -> Option<Self> {
         let options = ClientOptions {
             dial,
             ..ClientOptions::default()
         };
         Some(Self {
-            client: Client::new(endpoint, options).ok()?,
+            client: Client::new(address, options).ok()?,
             answered_at: Instant::now(),
             usable_id: None,
             unusable: None,
@@ -255,7 +255,7 @@ impl ContextCheck {
         })
     }
 
-    /// Returns why the endpoint cannot run statements; `None` if it can.
+    /// Returns why the server cannot run statements; `None` if it can.
     async fn defect(&mut self) -> Option<Defect> {
         let id = match self.client.context_id(CONTEXT_TIMEOUT).await {
             Ok(id) => id,

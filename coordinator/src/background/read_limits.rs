@@ -35,7 +35,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
 fn over_limit(registry: &RaftRegistry, service: &BackgroundService) -> Vec<BytesRead> {
     let readers = registry.view(Registry::limited_readers).into_iter();
     let reads = readers.filter_map(|(statement, limit)| {
-        let operation = service.spark_operation(&statement.endpoint, &statement.operation_id)?;
+        let operation = service.spark_operation(&statement.server, &statement.operation_id)?;
         let (job, bytes) = (statement.job, operation.read_bytes);
         (bytes > limit).then_some(BytesRead { job, bytes })
     });

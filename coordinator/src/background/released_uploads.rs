@@ -32,8 +32,8 @@ pub(crate) async fn run(
         let Some((server, take)) = registry.view(next_uploads) else {
             continue;
         };
-        let endpoint = service.options().endpoints.find(&server).ok();
-        if let Some(client) = endpoint.and_then(|it| Client::new(&it, options).ok())
+        let address = service.options().servers.find(&server).ok();
+        if let Some(client) = address.and_then(|it| Client::new(&it, options).ok())
             && let Err(error) = delete(&registry, &client, take).await
         {
             tracing::warn!(server, %error, "the uploads of an ended session are not deleted");

@@ -38,7 +38,7 @@ pub(crate) async fn run(
         rounds.next_with(&mut servers).await;
         let now = Instant::now();
         let busy: Vec<String> =
-            registry.view(|registry| registry.busy_endpoints().map(str::to_owned).collect());
+            registry.view(|registry| registry.busy_servers().map(str::to_owned).collect());
         for name in busy {
             let server = servers.entry(name).or_insert_with_key(|name| {
                 let task = answer_requests(service.clone(), name.clone(), options);
@@ -57,12 +57,12 @@ pub(crate) async fn run(
 /// Answers the requests of one server. Never returns.
 async fn answer_requests(service: BackgroundService, name: String, options: ClientOptions) {
     loop {
-        let endpoint = service.options().endpoints.of_session(&name).ok().flatten();
-        let client = endpoint.and_then(|endpoint| Client::new(&endpoint, options).ok());
+        let address = service.options().servers.of_session(&name).ok().flatten();
+        let client = address.and_then(|address| Client::new(&address, options).ok());
         if let Some(client) = client
             && let Err(error) = answer_until_failure(&service, &client).await
         {
-            tracing::debug!(endpoint = name, %error, "cannot ask Spark for grants");
+            tracing::debug!(server = name, %error, "cannot ask Spark for grants");
         }
         sleep(RETRY_PAUSE).await;
     }

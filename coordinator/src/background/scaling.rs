@@ -74,7 +74,7 @@ impl Leader {
         let read = |name| {
             (
                 name,
-                GroupLoad::read(registry, &options.config, &options.endpoints, name, now_ms),
+                GroupLoad::read(registry, &options.config, &options.servers, name, now_ms),
             )
         };
         let groups: BTreeMap<&str, GroupLoad> = names.map(read).collect();
@@ -140,7 +140,7 @@ fn has_recent_end(registry: &Registry, server: &str, now_ms: u64) -> bool {
     registry
         .ended_from(from, usize::MAX)
         .iter()
-        .any(|it| it.endpoint == server)
+        .any(|it| it.server == server)
 }
 
 /// Makes the commands for one group.

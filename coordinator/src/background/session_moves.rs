@@ -19,10 +19,11 @@ use libra_proto::registry::{
     Incarnation, ResetSession, SessionRecord, SessionState, StatementRecord, command,
 };
 use libra_proto::sql::may_change_session;
-use libra_proto::types::{JobId, SessionId, parked_endpoint};
+use libra_proto::types::{JobId, SessionId, parking_name};
 use libra_raft::registry::Registry;
 use libra_service::{
-    BackgroundService, Endpoints, GroupLoad, RaftRegistry, can_move_while_busy, reasons_to_stay,
+    BackgroundService, GroupLoad, RaftRegistry, ServerDirectory, can_move_while_busy,
+    reasons_to_stay,
 };
 use libra_storage::live::LiveStatuses;
 use tokio::time::{sleep, timeout};
@@ -52,7 +53,7 @@ pub(crate) async fn run(
 ) {
     let mut servers = Servers {
         registry,
-        endpoints: service.options().endpoints.clone(),
+        directory: service.options().servers.clone(),
         service,
         moves: BTreeMap::new(),
         tried_at: BTreeMap::new(),
@@ -69,7 +70,7 @@ pub(crate) async fn run(
     }
 }
 
-/// A session on its way from one endpoint to another.
+/// A session on its way from one server to another.
 struct Move {
     from: String,
     to: String,
@@ -83,25 +84,25 @@ struct Servers {
     /// When each session that should leave has last tried to. Moves that fail again and again must not block the others.
     tried_at: BTreeMap<String, Instant>,
     registry: RaftRegistry,
-    endpoints: Endpoints,
+    directory: ServerDirectory,
     live: LiveStatuses,
     options: ClientOptions,
-    /// Endpoints that refuse connections, each with the time of the first refusal.
+    /// Servers that refuse connections, each with the time of the first refusal.
     refusing: BTreeMap<String, Instant>,
-    /// Endpoints that give no answer or run nothing, each with the start time of its outage.
+    /// Servers that give no answer or run nothing, each with the start time of its outage.
     silent: BTreeMap<String, Instant>,
-    /// Endpoints that were warmed up since they last refused connections.
+    /// Servers that were warmed up since they last refused connections.
     warm: BTreeSet<String>,
 }
 
 impl Servers {
     async fn check(&mut self) {
         // The controller of a launched server knows better whether it has ended.
-        let fixed = self.endpoints.fixed();
-        let refusing = self.endpoints.refusing().into_iter();
+        let fixed = self.directory.fixed();
+        let refusing = self.directory.refusing().into_iter();
         let now: BTreeSet<String> = refusing.filter(|it| fixed.contains(it)).collect();
         self.warm.retain(|name| !now.contains(name));
-        let back = |name: &String| !now.contains(name) && self.endpoints.accepts_connections(name);
+        let back = |name: &String| !now.contains(name) && self.directory.accepts_connections(name);
         let returned: Vec<String> = self
             .refusing
             .keys()
@@ -109,57 +110,57 @@ impl Servers {
             .cloned()
             .collect();
         self.refusing.retain(|name, _| !returned.contains(name));
-        for endpoint in returned {
-            self.continue_restarted(&endpoint).await;
+        for server in returned {
+            self.continue_restarted(&server).await;
         }
-        for endpoint in now {
+        for server in now {
             let since = self
                 .refusing
-                .entry(endpoint.clone())
+                .entry(server.clone())
                 .or_insert_with(Instant::now);
             if since.elapsed() >= MIN_REFUSAL
-                && let Some(other) = self.endpoints.other_than(&endpoint, &[])
+                && let Some(other) = self.directory.other_than(&server, &[])
             {
-                let reason = format!("the Spark server at {endpoint} has ended");
-                for view in self.sessions(&endpoint) {
+                let reason = format!("the Spark server at {server} has ended");
+                for view in self.sessions(&server) {
                     self.continue_session(&view, &other, &reason).await;
                 }
-                self.end_left_behind(&endpoint, &reason).await;
+                self.end_left_behind(&server, &reason).await;
             }
         }
         let down: BTreeSet<String> = self
-            .endpoints
+            .directory
             .down()
             .filter(|it| fixed.contains(it))
             .collect();
         self.silent.retain(|name, _| down.contains(name));
-        for endpoint in down {
-            self.silent.entry(endpoint).or_insert_with(Instant::now);
+        for server in down {
+            self.silent.entry(server).or_insert_with(Instant::now);
         }
         self.warm_up_one().await;
-        for (endpoint, since) in &self.silent {
+        for (server, since) in &self.silent {
             let is_drained = self.registry.view(|it| {
-                it.server(endpoint)
-                    .is_some_and(|server| it.is_being_emptied(server))
+                it.server(server)
+                    .is_some_and(|record| it.is_being_emptied(record))
             });
             if is_drained && since.elapsed() >= MIN_SILENCE {
-                self.give_up(endpoint).await;
+                self.give_up(server).await;
             }
         }
         self.start_moves();
     }
 
-    fn client(&self, endpoint: &str) -> Option<Client> {
-        let endpoint = self.endpoints.find(endpoint).ok()?;
-        Client::new(&endpoint, self.options).ok()
+    fn client(&self, server: &str) -> Option<Client> {
+        let address = self.directory.find(server).ok()?;
+        Client::new(&address, self.options).ok()
     }
 
-    /// This node's sessions that are on the endpoint and whose state Libra keeps.
-    fn all_sessions(&self, endpoint: &str) -> Vec<SessionView> {
+    /// This node's sessions that are on the server and whose state Libra keeps.
+    fn all_sessions(&self, server: &str) -> Vec<SessionView> {
         let owned = self.registry.owned_sessions();
         let views = owned.iter().filter_map(|id| self.registry.session(id));
         let is_kept = |SessionView { session, .. }: &SessionView| {
-            session.endpoint == endpoint
+            session.server == server
                 && session.keeps_state
                 && matches!(session.state(), SessionState::Starting | SessionState::Open)
         };
@@ -168,8 +169,8 @@ impl Servers {
 
     /// Like [`Self::all_sessions`], but without open sessions that have runners. A runner knows whether Spark has received
     /// its statement, and moves the session itself.
-    fn sessions(&self, endpoint: &str) -> Vec<SessionView> {
-        let mut views = self.all_sessions(endpoint);
+    fn sessions(&self, server: &str) -> Vec<SessionView> {
+        let mut views = self.all_sessions(server);
         views.retain(|view| {
             let has_runners = running_here(view).any(|it| it.forwarded.is_none());
             view.session.state() == SessionState::Starting || !has_runners
@@ -179,12 +180,12 @@ impl Servers {
 
     /// Continues the sessions of a server that is reachable again. Checks only one session per Spark application: if
     /// Spark has lost that session, it has lost all sessions of the application.
-    async fn continue_restarted(&self, endpoint: &str) {
-        let Some(client) = self.client(endpoint) else {
+    async fn continue_restarted(&self, server: &str) {
+        let Some(client) = self.client(server) else {
             return;
         };
         let mut applications = BTreeMap::new();
-        for view in self.sessions(endpoint) {
+        for view in self.sessions(server) {
             let Some(incarnation) = &view.session.incarnation else {
                 continue;
             };
@@ -197,22 +198,22 @@ impl Servers {
                 }
             };
             if lost {
-                let reason = format!("the Spark server at {endpoint} was restarted");
-                self.continue_session(&view, endpoint, &reason).await;
+                let reason = format!("the Spark server at {server} was restarted");
+                self.continue_session(&view, server, &reason).await;
             }
         }
     }
 
     /// Moves all sessions away from a drained server that is down. They keep the state that Libra has recorded.
-    async fn give_up(&self, endpoint: &str) {
-        let Some(other) = self.endpoints.other_than(endpoint, &[]) else {
+    async fn give_up(&self, server: &str) {
+        let Some(other) = self.directory.other_than(server, &[]) else {
             return;
         };
-        let reason = format!("{endpoint} gives no answer, and is drained");
-        for view in self.all_sessions(endpoint) {
+        let reason = format!("{server} gives no answer, and is drained");
+        for view in self.all_sessions(server) {
             self.continue_session(&view, &other, &reason).await;
         }
-        self.end_left_behind(endpoint, &reason).await;
+        self.end_left_behind(server, &reason).await;
     }
 
     /// Begins to move the sessions of drained servers, and those that the leader wants elsewhere.
@@ -242,8 +243,8 @@ impl Servers {
     fn start_move(&self, id: &str, now_ms: u64) -> Option<Move> {
         let id = id.parse().ok()?;
         let view = self.registry.session(&id)?;
-        let from = view.session.endpoint.clone();
-        if !self.endpoints.accepts_connections(&from) {
+        let from = view.session.server.clone();
+        if !self.directory.accepts_connections(&from) {
             return None;
         }
         let (to, reason) = self.destination(&view.session, now_ms)?;
@@ -270,9 +271,9 @@ impl Servers {
         Some(Move { from, to, task })
     }
 
-    /// The endpoint to which the session should move, and the reason in words.
+    /// The server to which the session should move, and the reason in words.
     fn destination(&self, session: &SessionRecord, now_ms: u64) -> Option<(String, String)> {
-        let from = &session.endpoint;
+        let from = &session.server;
         if self.registry.view(|it| is_drained(it, session)) {
             let leaving = self.moves.values().filter(|it| it.from == *from);
             if leaving.count() >= MAX_DRAINING_SESSIONS {
@@ -280,7 +281,7 @@ impl Servers {
             }
             let arriving: Vec<&str> = self.moves.values().map(|it| it.to.as_str()).collect();
             return Some((
-                self.endpoints.other_than(from, &arriving)?,
+                self.directory.other_than(from, &arriving)?,
                 format!("{from} is drained"),
             ));
         }
@@ -297,14 +298,14 @@ impl Servers {
     }
 
     /// Ends the statements that this node's sessions have left behind on a server that is now lost.
-    async fn end_left_behind(&self, endpoint: &str, reason: &str) {
+    async fn end_left_behind(&self, server: &str, reason: &str) {
         for id in self.registry.owned_sessions() {
             let Some(view) = self.registry.session(&id) else {
                 continue;
             };
             let mut running = view.running.iter();
             if let Some(lost) =
-                running.find(|it| it.left_behind_in.is_some() && it.endpoint == endpoint)
+                running.find(|it| it.left_behind_in.is_some() && it.server == server)
             {
                 let reset = ResetSession {
                     old_spark_session_id: lost.spark_session_id.clone(),
@@ -315,7 +316,7 @@ impl Servers {
         }
     }
 
-    /// Continues a session on the endpoint `to`, because its server is lost.
+    /// Continues a session on the server `to`, because its server is lost.
     async fn continue_session(&self, view: &SessionView, to: &str, reason: &str) {
         propose(&self.registry, reset_of(view, to, reason)).await;
     }
@@ -323,9 +324,9 @@ impl Servers {
     /// Prepares one fixed server to take over sessions. Only the leader does this, and only if there are several servers.
     async fn warm_up_one(&mut self) {
         let leads = self.registry.leadership().borrow().is_some();
-        let names = self.endpoints.fixed();
+        let names = self.directory.fixed();
         let is_cold =
-            |name: &&String| !self.warm.contains(*name) && self.endpoints.is_up(name) == Some(true);
+            |name: &&String| !self.warm.contains(*name) && self.directory.is_up(name) == Some(true);
         let Some(cold) = names
             .iter()
             .find(is_cold)
@@ -335,10 +336,10 @@ impl Servers {
         };
         self.warm.insert(cold.clone());
         if let Some(client) = self.client(cold) {
-            let endpoint = cold.clone();
+            let server = cold.clone();
             tokio::spawn(async move {
                 let warm = client.warm_up(WARM_UP_ROUNDS).await;
-                tracing::debug!(endpoint, ?warm, "first statements of a Spark server");
+                tracing::debug!(server, ?warm, "first statements of a Spark server");
             });
         }
     }
@@ -363,7 +364,7 @@ impl Handover {
         can_be_left_behind(statement, status.waits_for_reader)
     }
 
-    /// Moves a session to the endpoint `to`, while its old server still works. If the move is not possible now, the
+    /// Moves a session to the server `to`, while its old server still works. If the move is not possible now, the
     /// session continues where it is.
     async fn leave(&self, view: &SessionView, spark: &SparkSession, to: &str, reason: &str) {
         let reset = async {
@@ -371,7 +372,7 @@ impl Handover {
             let left_behind = self.received_statements(view, spark).await?;
             // The last changes can include one that keeps the session here.
             self.is_unpinned(&view.session).then_some(())?;
-            (left_behind.is_empty() || to != parked_endpoint(view.session.group())).then_some(())?;
+            (left_behind.is_empty() || to != parking_name(view.session.group())).then_some(())?;
             Some(ResetSession {
                 is_drain: true,
                 left_behind,
@@ -456,11 +457,11 @@ async fn propose(registry: &RaftRegistry, reset: ResetSession) -> bool {
 
 fn is_drained(registry: &Registry, session: &SessionRecord) -> bool {
     registry
-        .server(&session.endpoint)
+        .server(&session.server)
         .is_some_and(|it| registry.is_being_emptied(it))
 }
 
-/// The command that continues the session in a new Spark session on the endpoint `to`.
+/// The command that continues the session in a new Spark session on the server `to`.
 fn reset_of(view: &SessionView, to: &str, reason: &str) -> ResetSession {
     ResetSession {
         session_id: view.session.session_id.clone(),
@@ -468,7 +469,7 @@ fn reset_of(view: &SessionView, to: &str, reason: &str) -> ResetSession {
         old_spark_session_id: view.session.spark_session_id.clone(),
         new_spark_session_id: Uuid::new_v4().to_string(),
         reason: reason.to_owned(),
-        endpoint: to.to_owned(),
+        server: to.to_owned(),
         ..ResetSession::default()
     }
 }
@@ -479,12 +480,11 @@ fn running_here(view: &SessionView) -> impl Iterator<Item = &StatementRecord> {
     running.filter(|it: &&StatementRecord| it.left_behind_in.is_none())
 }
 
-/// Whether the state of the session and its running statements allow a move to the endpoint `to`.
+/// Whether the state of the session and its running statements allow a move to the server `to`.
 fn can_leave(view: &SessionView, to: &str, can_stay: impl Fn(&StatementRecord) -> bool) -> bool {
     let session = &view.session;
     // A parked session has no actor that could finish a statement.
-    let may_leave_statements =
-        to != parked_endpoint(session.group()) && can_move_while_busy(session);
+    let may_leave_statements = to != parking_name(session.group()) && can_move_while_busy(session);
     session.state() == SessionState::Open
         && session.keeps_state
         // A move also restarts the runners of the statements that an earlier move has left behind.

@@ -7,7 +7,7 @@ use libra_actors::ports::{Proposed, RegistryPort, SessionView};
 use libra_actors::spark::{Client, ClientOptions};
 use libra_proto::registry::{NoteSessionState, SessionStateChange, command};
 use libra_proto::types::CACHE_OBJECT;
-use libra_service::{Endpoints, RaftRegistry};
+use libra_service::{RaftRegistry, ServerDirectory};
 
 /// How often Spark is asked whether a session still has cached data.
 const CACHE_INTERVAL: Duration = Duration::from_secs(5);
@@ -16,7 +16,7 @@ const CACHE_INTERVAL: Duration = Duration::from_secs(5);
 /// user clears it, or it stays behind in a move. Never returns.
 pub(crate) async fn watch_caches(
     registry: RaftRegistry,
-    endpoints: Endpoints,
+    servers: ServerDirectory,
     options: ClientOptions,
 ) {
     let mut clock = libra_actors::every(CACHE_INTERVAL);
@@ -29,11 +29,11 @@ pub(crate) async fn watch_caches(
                     .is_some_and(|state| state.objects.iter().any(|it| it.kind == CACHE_OBJECT))
             })
         });
-        let (registry, endpoints) = (&registry, &endpoints);
+        let (registry, servers) = (&registry, &servers);
         join_all(sessions.into_iter().map(|id| async move {
             let view = registry.session(&id)?;
-            let endpoint = endpoints.of_session(&view.session.endpoint).ok()??;
-            let spark = Client::new(&endpoint, options)
+            let address = servers.of_session(&view.session.server).ok()??;
+            let spark = Client::new(&address, options)
                 .ok()?
                 .session(view.session.incarnation.as_ref()?);
             let change = spark.state_changes(view.state.as_deref()).await.ok()?;

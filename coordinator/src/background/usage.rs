@@ -32,7 +32,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
         let from = open.next(now_ms);
         open.add(registry.view(|registry| registry.ended_from(from, usize::MAX)));
         let mut statements = open.settled(now_ms, |statement| {
-            let measured = service.measured_usage(&statement.endpoint, &statement.operation_id);
+            let measured = service.measured_usage(&statement.server, &statement.operation_id);
             // A reused result counts, even if Spark says nothing about its statement.
             measured.or(statement.reused_from.map(|_| MeasuredUsage::default()))
         });
@@ -47,7 +47,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
         for usage in &mut statements {
             let statement = open.statements.get(&JobId(usage.job));
             let operation =
-                statement.and_then(|it| service.spark_operation(&it.endpoint, &it.operation_id));
+                statement.and_then(|it| service.spark_operation(&it.server, &it.operation_id));
             if let Some(operation) = operation {
                 usage.reads.clone_from(&operation.reads);
                 usage.writes.clone_from(&operation.writes);
@@ -78,7 +78,7 @@ struct OpenStatements {
 
 #[derive(Debug)]
 struct OpenStatement {
-    endpoint: String,
+    server: String,
     operation_id: String,
     ended_ms: u64,
     reused_from: Option<JobId>,
@@ -100,7 +100,7 @@ impl OpenStatements {
             self.last_end_ms = statement.completed_at_ms;
             if statement.usage_at_ms == 0 {
                 let open = || OpenStatement {
-                    endpoint: statement.endpoint.clone(),
+                    server: statement.server.clone(),
                     operation_id: statement.operation_id.clone(),
                     ended_ms: statement.completed_at_ms,
                     reused_from: statement.reused_from(),

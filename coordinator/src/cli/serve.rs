@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 
 use futures::future::{BoxFuture, FutureExt as _};
 use libra_actors::panic_exit::exit_on_panic;
-use libra_actors::spark::Endpoint;
+use libra_actors::spark::ServerAddress;
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure, shutdown, tell};
 use libra_config::{Authentication, Config, REDACTION_KEY, data_folder};
 use libra_front::tls;
@@ -42,10 +42,10 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     let off = libra_proto::safety::from_environment().map_err(|e| Failure::new(EXIT_USAGE, &e))?;
     let options = arguments.config.load_options();
     let loaded = Config::load(options).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
-    let endpoint_warnings = check_endpoints(&loaded.config)?;
+    let server_warnings = check_servers(&loaded.config)?;
     check_audit(&loaded.config)?;
     if arguments.check {
-        for warning in &endpoint_warnings {
+        for warning in &server_warnings {
             tell(&format!("libra: {warning}"));
         }
         for warning in &loaded.warnings {
@@ -79,7 +79,7 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
         Some(file) => tracing::info!(file = %file.display(), "configuration read"),
         None => tracing::info!("no configuration file: using the defaults"),
     }
-    for warning in &endpoint_warnings {
+    for warning in &server_warnings {
         tracing::warn!("{warning}");
     }
     let started = |_, service| {
@@ -95,23 +95,20 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
 
 /// Parses `spark.remote` as the node will. Returns a warning for each token that crosses the network without TLS, unless
 /// the operator has asked for that.
-fn check_endpoints(config: &Config) -> Result<Vec<String>, Failure> {
+fn check_servers(config: &Config) -> Result<Vec<String>, Failure> {
     let mut warnings = Vec::new();
     for (_, remote) in config.spark.fixed_servers() {
-        let endpoint =
-            Endpoint::parse(remote.reveal()).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
-        let address = endpoint
-            .name()
-            .trim_start_matches("sc://")
-            .parse::<Address>();
+        let server =
+            ServerAddress::parse(remote.reveal()).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
+        let address = server.name().trim_start_matches("sc://").parse::<Address>();
         let is_local = address.is_ok_and(|it| it.is_loopback());
-        if endpoint.has_token()
-            && !endpoint.use_ssl()
+        if server.has_token()
+            && !server.use_ssl()
             && !is_local
             && !remote.reveal().contains(";use_ssl=")
         {
             warnings.push(format!(
-                "spark.remote: the token of {endpoint} is sent without TLS. Add `;use_ssl=true` if a proxy with TLS is in front \
+                "spark.remote: the token of {server} is sent without TLS. Add `;use_ssl=true` if a proxy with TLS is in front \
                  of Spark, or `;use_ssl=false` to turn this warning off"
             ));
         }
@@ -186,8 +183,8 @@ fn warn_of_safeties_off(off: &[libra_proto::safety::Safety]) {
 
 fn exit_code(error: &RunError) -> u8 {
     match error {
-        RunError::NoEndpoint
-        | RunError::Endpoint(_)
+        RunError::NoServer
+        | RunError::ServerAddress(_)
         | RunError::Traces(_)
         | RunError::Certificates(_) => EXIT_USAGE,
         _ => EXIT_FAILED,

@@ -1,4 +1,4 @@
-//! Metrics of the cluster, read from this node's registry. Also metrics of this node's lease, clock and endpoints.
+//! Metrics of the cluster, read from this node's registry. Also metrics of this node's lease, clock and servers.
 
 use libra_actors::lease::Lease;
 use libra_proto::admin::{LockState, NodeState};
@@ -12,22 +12,22 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
     service.view(|registry| collect_registry(scrape, registry));
     collect_nodes(scrape, service);
     collect_locks(scrape, service);
-    let endpoints = &service.options().endpoints;
-    for endpoint in endpoints.names() {
+    let servers = &service.options().servers;
+    for server in servers.names() {
         scrape
             .gauge(
-                "libra_spark_endpoint_up",
-                "1 while this node can connect to the Spark Connect endpoint, else 0",
+                "libra_spark_server_up",
+                "1 while this node can connect to the Spark Connect server, else 0",
             )
-            .label("endpoint", &endpoint)
-            .set(endpoints.is_up(&endpoint) == Some(true));
+            .label("server", &server)
+            .set(servers.is_up(&server) == Some(true));
         scrape
             .gauge(
                 "libra_scheduler_slots_taken",
-                "Slots of the endpoint that are taken, by running statements and clean-ups",
+                "Slots of the server that are taken, by running statements and clean-ups",
             )
-            .label("endpoint", &endpoint)
-            .set(service.view(|registry| registry.slots_taken(&endpoint)));
+            .label("server", &server)
+            .set(service.view(|registry| registry.slots_taken(&server)));
     }
     for (name, health) in service.cluster.health().components {
         scrape
@@ -51,7 +51,7 @@ fn collect_registry(scrape: &mut Scrape, registry: &Registry) {
     scrape
         .gauge(
             "libra_scheduler_slots",
-            "Statements that may run at once on one Spark endpoint",
+            "Statements that may run at once on one Spark server",
         )
         .set(registry.settings().map_or(0, |it| it.slots));
     scrape

@@ -2,7 +2,7 @@
 //!
 //! `deploy/METRICS.md` lists all metrics. A test compares that table with the metrics of a running node.
 //!
-//! **Invariant:** names contain the unit. The number of label values depends on the configuration (nodes, endpoints,
+//! **Invariant:** names contain the unit. The number of label values depends on the configuration (nodes, servers,
 //! calls), never on input of clients. Reading the metrics waits for nothing but the registry's lock.
 
 mod cluster;

@@ -14,7 +14,7 @@ struct PoolValues {
     name: String,
     running: u64,
     queued: u64,
-    /// Slots of one endpoint that the pool gets when all pools are busy. `None` if the cluster schedules FIFO, without
+    /// Slots of one server that the pool gets when all pools are busy. `None` if the cluster schedules FIFO, without
     /// shares.
     share: Option<u32>,
 }
@@ -48,7 +48,7 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
             scrape
                 .gauge(
                     "libra_pool_share",
-                    "Slots of one endpoint that the pool gets when all pools are busy",
+                    "Slots of one server that the pool gets when all pools are busy",
                 )
                 .label("pool", name)
                 .set(share);

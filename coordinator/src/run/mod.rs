@@ -20,7 +20,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use libra_actors::panic_exit::spawn_task;
-use libra_actors::spark::{ClientError, EndpointError};
+use libra_actors::spark::{AddressError, ClientError};
 use libra_config::{Config, Port, data_folder};
 use libra_front::Front;
 use libra_raft::FormError;
@@ -58,15 +58,15 @@ pub enum RunError {
     /// The node's certificates cannot be used.
     #[error(transparent)]
     Certificates(#[from] CertificateError),
-    /// An endpoint of `spark.remote` cannot be used.
+    /// A server of `spark.remote` cannot be used.
     #[error("spark.remote")]
-    Endpoint(#[from] EndpointError),
-    /// The client of an endpoint cannot be created.
+    ServerAddress(#[from] AddressError),
+    /// The client of a server cannot be created.
     #[error("spark.remote")]
     Client(#[from] ClientError),
-    /// No endpoint is configured.
-    #[error("spark.remote: no endpoint; at least one is needed")]
-    NoEndpoint,
+    /// No server is configured.
+    #[error("spark.remote: no server; at least one is needed")]
+    NoServer,
     /// The traces cannot be exported.
     #[error("traces")]
     Traces(#[from] TraceError),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use libra_actors::lease;
 use libra_config::Config;
 use libra_rest::HttpOptions;
-use libra_service::{Endpoints, ProcessInfo, ServiceOptions};
+use libra_service::{ProcessInfo, ServerDirectory, ServiceOptions};
 use libra_storage::{Limits, StoreOptions, Threads};
 
 use super::RunError;
@@ -72,11 +72,11 @@ pub(super) fn results(config: &Config, store_uuid: String) -> StoreOptions {
 
 pub(super) fn service(
     config: &Config,
-    endpoints: Endpoints,
+    servers: ServerDirectory,
     leases: &NodeLeases,
     process: ProcessInfo,
 ) -> ServiceOptions {
-    let mut options = ServiceOptions::new(config.node.id, config.cluster.name.clone(), endpoints);
+    let mut options = ServiceOptions::new(config.node.id, config.cluster.name.clone(), servers);
     options.watch = Some(Arc::new(leases.clone()));
     options.config = Arc::new(config.clone());
     options.process = process;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use libra_actors::Dial;
 use libra_actors::session::DefaultConf;
-use libra_actors::spark::{CallObserver, ClientOptions, Endpoint};
+use libra_actors::spark::{CallObserver, ClientOptions, ServerAddress};
 use libra_actors::supervisor::{Node as Actors, NodeOptions, RestartPolicy};
 use libra_admin::AdminService;
 use libra_config::Config;
 use libra_front::Front;
 use libra_launch::Launcher;
 use libra_raft::{Handle, Node};
-use libra_service::{BackgroundService, Endpoints, NodeIdentity, ProcessInfo, RaftRegistry};
+use libra_service::{BackgroundService, NodeIdentity, ProcessInfo, RaftRegistry, ServerDirectory};
 use libra_storage::history::History;
 use libra_storage::live::LiveStatuses;
 use libra_storage::peer::{PeerIdentity, PeerOptions, Peers};
@@ -54,7 +54,7 @@ impl Parts {
     ) -> Result<(Self, DefaultConf), RunError> {
         let (node, raft) = (config.node.id, raft.handle());
         let spark = Arc::new(SparkMetrics::new()?);
-        let endpoints = endpoints(config, &raft, &spark)?;
+        let servers = server_directory(config, &raft, &spark)?;
         let live = LiveStatuses::default();
         let store_uuid = raft.status().store_uuid;
         let results = options::results(config, store_uuid.clone());
@@ -65,7 +65,7 @@ impl Parts {
         let registry = RaftRegistry::new(raft.clone(), node, history.clone());
         let probes = Probes::start(
             config,
-            endpoints.clone(),
+            servers.clone(),
             environment.port_probe,
             environment.to_spark,
         );
@@ -81,7 +81,7 @@ impl Parts {
             results.clone(),
             live.clone(),
             probes.health.clone(),
-            options::service(config, endpoints, &leases, process),
+            options::service(config, servers, &leases, process),
         );
         results.follow_settings(service.effective_config().clone());
         let peer_identity = PeerIdentity {
@@ -169,21 +169,21 @@ impl Parts {
         dial: Dial,
         threads: Threads,
     ) -> Result<Actors, RunError> {
-        let endpoints = self.service.options().endpoints.clone();
+        let servers = self.service.options().servers.clone();
         let context = RenewalContext {
             handle: self.raft.clone(),
             registry: self.registry.clone(),
             peers: self.peers.clone(),
             leases: self.leases.clone(),
             identity: self.identity.clone(),
-            endpoints: endpoints.clone(),
+            servers: servers.clone(),
             timeout: config.cluster.lease,
         };
         let actors = Actors::start(NodeOptions {
             registry: Arc::new(self.registry.clone()),
             results: Arc::new(self.results.clone()),
             live: Arc::new(self.live.clone()),
-            endpoints: Arc::new(move |name| endpoints.of_session(name)),
+            find_server: Arc::new(move |name| servers.of_session(name)),
             client: ClientOptions {
                 dial,
                 ..ClientOptions::default()
@@ -198,14 +198,19 @@ impl Parts {
     }
 }
 
-fn endpoints(
+fn server_directory(
     config: &Config,
     raft: &Handle,
     spark: &Arc<SparkMetrics>,
-) -> Result<Endpoints, RunError> {
+) -> Result<ServerDirectory, RunError> {
     let remotes = config.spark.fixed_servers();
-    let parsed = remotes.map(|(_, remote)| Endpoint::parse(remote.reveal()));
+    let parsed = remotes.map(|(_, remote)| ServerAddress::parse(remote.reveal()));
     let observer: Arc<dyn CallObserver> = Arc::<SparkMetrics>::clone(spark);
     let own = parsed.collect::<Result<_, _>>()?;
-    Ok(Endpoints::new(raft.clone(), own, config, Some(observer)))
+    Ok(ServerDirectory::new(
+        raft.clone(),
+        own,
+        config,
+        Some(observer),
+    ))
 }

@@ -100,7 +100,7 @@ impl<'a> Start<'a> {
     async fn run(self) -> Result<(), RunError> {
         self.join_group().await?;
         self.catch_up(&self.raft.handle()).await?;
-        self.probe_endpoints().await;
+        self.probe_servers().await;
         self.register().await?;
         self.create_shared_session().await?;
         self.parts.service.mark_started();
@@ -145,9 +145,9 @@ impl<'a> Start<'a> {
         mode == Mode::Shared
     }
 
-    /// If the shared session must be created and there are several endpoints to choose from, waits until all endpoints
-    /// have been probed. That takes a second if an endpoint does not answer.
-    async fn probe_endpoints(&self) {
+    /// If the shared session must be created and there are several servers to choose from, waits until all servers
+    /// have been probed. That takes a second if a server does not answer.
+    async fn probe_servers(&self) {
         let has_choice = self.config.spark.remote.len() > 1;
         // The mode in the configuration file counts too: a node without peers writes this mode to the registry only in
         // a later step of its start.
@@ -161,11 +161,11 @@ impl<'a> Start<'a> {
         if !self.parts.registry.has_shared_session() {
             return Ok(());
         }
-        let endpoint = self.parts.service.next_endpoint();
-        let endpoint = endpoint.map_err(|_| RunError::NoEndpoint)?;
+        let server = self.parts.service.next_server();
+        let server = server.map_err(|_| RunError::NoServer)?;
         let mut retries = Retries::new("the shared session to be created", self.config);
         loop {
-            match bootstrap::ensure_shared_session(&self.parts.registry, &endpoint).await {
+            match bootstrap::ensure_shared_session(&self.parts.registry, &server).await {
                 Err(error @ BootstrapError::Unknown { .. }) => retries.pause(&error).await?,
                 other => return Ok(other?),
             }

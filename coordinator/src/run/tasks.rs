@@ -23,7 +23,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     let raft = || parts.raft.clone();
     let results = || parts.results.clone();
     let history = || parts.history.clone();
-    let endpoints = || parts.service.options().endpoints.clone();
+    let servers = || parts.service.options().servers.clone();
     let identity = || parts.identity.clone();
     let mut tasks = BackgroundTasks::default();
 
@@ -39,7 +39,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn("shared-session", keep_shared_session(registry(), service()));
     tasks.spawn(
         "cut-off",
-        cut_off::run(registry(), parts.leases.clone(), endpoints()),
+        cut_off::run(registry(), parts.leases.clone(), servers()),
     );
     tasks.spawn(
         "session-moves",
@@ -47,7 +47,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     );
     tasks.spawn(
         "session-caches",
-        session_state::watch_caches(registry(), endpoints(), client),
+        session_state::watch_caches(registry(), servers(), client),
     );
     tasks.spawn(
         "released-uploads",

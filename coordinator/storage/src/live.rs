@@ -25,7 +25,7 @@ pub struct LiveStatus {
     pub waits_for_reader: bool,
 }
 
-/// Maximum number of statements with a live status. Only running statements have a live status, and no Spark endpoint
+/// Maximum number of statements with a live status. Only running statements have a live status, and no Spark server
 /// has this many slots.
 const MAX_STATEMENTS: usize = 10_000;
 const SIGNAL_BUFFER: usize = 1_024;

@@ -354,7 +354,7 @@ async fn every_setting_says_what_it_means_takes_and_is_by_default() {
         .nth(1)
         .unwrap();
     for said in [
-        "Maximum number of statements that run at once on one Spark endpoint.",
+        "Maximum number of statements that run at once on one Spark server.",
         "Default: 10.",
         "Allowed: a whole number from 1 to 100000.",
     ] {

@@ -183,7 +183,7 @@ async fn with_a_server_per_user_all_sessions_of_a_user_run_there_and_no_others()
         );
         let server = user.get(&format!("{path}/server")).await.json;
         assert_eq!(server["state"], "starting", "{server}");
-        assert_eq!(server["id"], user.get(&path).await.json["endpoint"]);
+        assert_eq!(server["id"], user.get(&path).await.json["server"]);
         assert!(server["reason"].is_null(), "{server}");
         servers.push(server["id"].clone());
     }

@@ -213,7 +213,7 @@ async fn settings_that_spark_fixes_are_named() {
 }
 
 #[tokio::test]
-async fn the_first_endpoint_that_is_added_does_not_replace_those_of_the_file() {
+async fn the_first_server_that_is_added_does_not_replace_those_of_the_file() {
     let node = TestNode::isolated().await;
     let caller = node.service.caller(Instant::now());
     let request = |connection: &str| libra_proto::admin::AddServerRequest {

@@ -7,7 +7,7 @@ use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use arrow_ipc::writer::StreamWriter;
 use bytes::Bytes;
 use libra_actors::ports::{ResultPart, ResultStorePort};
-use libra_actors::spark::Endpoint;
+use libra_actors::spark::ServerAddress;
 use libra_config::Config;
 use libra_coordinator::port_services;
 use libra_proto::registry::{
@@ -20,7 +20,7 @@ use libra_proto::spark::{DataType, data_type};
 use libra_proto::types::{BatchId, Epoch, JobId, NodeId};
 use libra_raft::registry::FEATURE_LEVEL;
 use libra_rest::HttpOptions;
-use libra_service::{BackgroundService, Endpoints, RaftRegistry, ServiceOptions};
+use libra_service::{BackgroundService, RaftRegistry, ServerDirectory, ServiceOptions};
 use libra_storage::files::BatchFileKey;
 use libra_storage::history::History;
 use libra_storage::live::LiveStatuses;
@@ -31,7 +31,7 @@ use tempfile::TempDir;
 
 use crate::rest::client::Client;
 
-pub(crate) const ENDPOINT: &str = "sc://127.0.0.1:1";
+pub(crate) const SERVER: &str = "sc://127.0.0.1:1";
 
 /// A running node.
 pub(crate) struct TestNode {
@@ -112,9 +112,9 @@ impl TestNode {
             .await
             .unwrap();
         let live = LiveStatuses::default();
-        let own = vec![Endpoint::parse(ENDPOINT).unwrap()];
-        let endpoints = Endpoints::new(raft.handle(), own, &config, None);
-        let mut service = ServiceOptions::new(NodeId(1), "libra", endpoints);
+        let own = vec![ServerAddress::parse(SERVER).unwrap()];
+        let servers = ServerDirectory::new(raft.handle(), own, &config, None);
+        let mut service = ServiceOptions::new(NodeId(1), "libra", servers);
         service.config = Arc::new(config);
         let service = BackgroundService::start(
             RaftRegistry::new(raft.handle(), NodeId(1), history.clone()),
@@ -182,7 +182,7 @@ impl TestNode {
         let create = CreateSession {
             session_id: id.to_owned(),
             user: "anonymous".to_owned(),
-            endpoint: ENDPOINT.to_owned(),
+            server: SERVER.to_owned(),
             owner_node: 1,
             spark_session_id: format!("spark-{id}"),
             ..CreateSession::default()

@@ -386,7 +386,7 @@ async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
     for (reported, lacks) in [(None, false), (Some("sales"), false), (Some(""), true)] {
         node.service
             .options()
-            .endpoints
+            .servers
             .set_catalog(&server.id, reported);
         let groups = node.service.servers.server_groups(&caller).await.unwrap();
         assert_eq!(groups[1].lacks_shared_catalog, lacks, "{reported:?}");

@@ -16,7 +16,7 @@ use arrow_ipc::reader::StreamReader;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use libra_actors::ports::{AppendOutcome, ResultPart, ResultStorePort};
-use libra_actors::spark::{Body, Client, ClientOptions, Endpoint, SparkSession};
+use libra_actors::spark::{Body, Client, ClientOptions, ServerAddress, SparkSession};
 use libra_proto::types::{Epoch, JobId, NodeId};
 use libra_storage::{Limits, LineFormat, RenderOptions, ResultReader, ResultStore, StoreOptions};
 use tempfile::TempDir;
@@ -50,8 +50,8 @@ impl Bench {
     async fn new(limits: Limits) -> Self {
         let remote = std::env::var("LIBRA_TEST_SPARK")
             .expect("LIBRA_TEST_SPARK must name a Spark Connect server, e.g. sc://127.0.0.1:15002");
-        let endpoint = Endpoint::parse(&remote).unwrap();
-        let client = Client::new(&endpoint, ClientOptions::default()).unwrap();
+        let address = ServerAddress::parse(&remote).unwrap();
+        let client = Client::new(&address, ClientOptions::default()).unwrap();
         let conf: BTreeMap<String, String> = CONF
             .iter()
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))

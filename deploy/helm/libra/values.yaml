@@ -20,9 +20,9 @@ clusterName: libra
 clusterDomain: cluster.local
 
 spark:
-  # Spark Connect endpoints, such as ["sc://spark-connect.spark.svc:15002"].
+  # Spark Connect servers, such as ["sc://spark-connect.spark.svc:15002"].
   # Without `launch`, one of these two is needed.
-  # deploy/docs/runaways.md has settings for these servers. The applications of `launch` have them already.
+  # deploy/docs/runaways.md has settings for these servers. The servers of `launch` have them already.
   # Give each one task slot more than it has processors (deploy/docs/reserves.md).
   remote: []
   # A key of a Secret that holds them, comma separated, if they carry a token.
@@ -31,7 +31,7 @@ spark:
     key: remote
 
 # application.yml as deploy/application.yml describes it: `libra` and `spark`. Node, cluster name,
-# peers, endpoints and allocation file are the chart's own.
+# peers, servers and allocation file are the chart's own.
 config:
   libra:
     session:
@@ -39,7 +39,7 @@ config:
     log:
       format: json
 
-# A Spark application for each ISOLATED session, run by this Kubernetes (deploy/docs/launcher.md).
+# A Spark server for each ISOLATED session, run by this Kubernetes (deploy/docs/launcher.md).
 # Batches run there too (deploy/docs/batches.md).
 # `config.spark.launch.config` says how large they are.
 launch:
@@ -55,10 +55,10 @@ launch:
   #   default: {min: 0, max: 3, idle-minutes: 10, slots: 10, config: {spark.executor.instances: 4}}
   serverGroups: {}
 
-# A Hive metastore: the catalog of tables that all Spark applications share (deploy/docs/catalog.md).
+# A Hive metastore: the catalog of tables that all Spark servers share (deploy/docs/catalog.md).
 # The chart starts none if `config.spark.catalog.metastore` names another one.
 metastore:
-  # Without a shared catalog each application of `launch` has tables of its own.
+  # Without a shared catalog each server of `launch` has tables of its own.
   enabled: false
   # Folder of the tables. The metastore, drivers and executors all write there, so it cannot be a disk of
   # one node, and there is no default. One of these two is needed.

@@ -3,7 +3,7 @@
 use super::{JobId, SessionId};
 use crate::registry::SchedulingMode;
 
-/// The demand of one pool for the slots of one endpoint.
+/// The demand of one pool for the slots of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolDemand {
     pub name: String,
@@ -11,11 +11,11 @@ pub struct PoolDemand {
     pub weight: u32,
     /// The pool's minimum share, in slots.
     pub min_share: u32,
-    /// Maximum number of slots that the pool may hold on this endpoint now: its part of the pool's limit in the whole
+    /// Maximum number of slots that the pool may hold on this server now: its part of the pool's limit in the whole
     /// cluster. `None` = no limit.
     pub max_running: Option<u32>,
     pub order: SchedulingMode,
-    /// Number of the pool's statements that hold a slot on this endpoint.
+    /// Number of the pool's statements that hold a slot on this server.
     pub running: u32,
     /// Number of the pool's queued statements that may start as soon as they get a slot.
     pub eligible: u32,
@@ -23,23 +23,23 @@ pub struct PoolDemand {
     pub unused_reserve: u32,
 }
 
-/// The slots of one endpoint, and the demand of all pools for them.
+/// The slots of one server, and the demand of all pools for them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EndpointDemand {
-    /// Maximum number of statements that may run on the endpoint at the same time.
+pub struct ServerDemand {
+    /// Maximum number of statements that may run on the server at the same time.
     pub slots: u32,
     /// Number of slots in use, including those of operations that may still run although their statements have ended.
     pub taken: u32,
     /// The order in which the pools get slots.
     pub order: SchedulingMode,
-    /// The pools with statements or a reserve on this endpoint, sorted by name.
+    /// The pools with statements or a reserve on this server, sorted by name.
     pub pools: Vec<PoolDemand>,
 }
 
-/// Identifies a queue of statements: there is one for each pool on each endpoint. A statement never changes its queue.
+/// Identifies a queue of statements: there is one for each pool on each server. A statement never changes its queue.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueueId {
-    pub endpoint: String,
+    pub server: String,
     pub pool: String,
 }
 

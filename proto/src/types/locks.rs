@@ -60,7 +60,7 @@ pub struct QueuedLock {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AbandonedCommit {
-    /// The endpoint or the batch that holds the locks.
+    /// The server or the batch that holds the locks.
     pub owner: String,
     /// The id of the statement. Empty for a batch or a streaming query.
     pub job_id: String,

@@ -26,7 +26,7 @@ mod written;
 
 pub use address::{Address, InvalidAddress, client_network, comparable_address, is_host_name};
 pub use change::Change;
-pub use demand::{EndpointDemand, EntryState, PoolDemand, QueueEntry, QueueId};
+pub use demand::{EntryState, PoolDemand, QueueEntry, QueueId, ServerDemand};
 pub use error_class::ErrorClass;
 pub use fair_share::{PoolShare, compare_pools, shares};
 pub use grants::{EVERYONE, GrantError, Naming, RIGHTS};
@@ -41,8 +41,8 @@ pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LockAnswer, LockReport, QueuedLoc
 pub use reserves::{fit_reserves, free_for_pool};
 pub use reuse::ReuseRequest;
 pub use servers::{
-    DEFAULT_GROUP, MAX_FAILED_STARTS, exclusive_endpoint, group_name, parked_endpoint,
-    session_of_endpoint, stored_group,
+    DEFAULT_GROUP, MAX_FAILED_STARTS, exclusive_name, group_name, parking_name, session_of_server,
+    stored_group,
 };
 pub use session_state::{CACHE_OBJECT, LOST_OBJECT, MAX_SESSION_STATE_BYTES, UPLOAD_OBJECT};
 pub use upload::UploadReference;

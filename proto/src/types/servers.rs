@@ -1,6 +1,6 @@
 //! Spark servers and server groups.
 //!
-//! A session's *endpoint* is the name under which its statements queue. Mostly it is the id of a shared server.
+//! A session's `server` is the name under which its statements queue. Mostly it is the id of a shared server.
 
 use crate::admin::ServerGroupKind;
 use crate::registry::{
@@ -14,7 +14,7 @@ pub const DEFAULT_GROUP: &str = "default";
 pub const MAX_FAILED_STARTS: u32 = 3;
 
 const PARKED_PREFIX: &str = "group/";
-const EXCLUSIVE_PREFIX: &str = "application/";
+const EXCLUSIVE_PREFIX: &str = "session/";
 /// How long a call of a client asks for a server. A call waits for 50 s, and clients pause up to 60 s before the next.
 const CALL_COUNTS_FOR_MS: u64 = 120_000;
 /// How long an owner tries to move a session for load.
@@ -34,19 +34,19 @@ pub fn stored_group(name: &str) -> String {
     if name == DEFAULT_GROUP { "" } else { name }.to_owned()
 }
 
-/// The endpoint of the group's sessions that have no server.
-pub fn parked_endpoint(group: &str) -> String {
+/// What stands for the server's name in the group's sessions that have no server.
+pub fn parking_name(group: &str) -> String {
     format!("{PARKED_PREFIX}{group}")
 }
 
-/// The endpoint of a session with an exclusive server. It stays the same when the server is replaced.
-pub fn exclusive_endpoint(session: &str) -> String {
+/// The name of a session's exclusive server. It stays the same when the server is replaced.
+pub fn exclusive_name(session: &str) -> String {
     format!("{EXCLUSIVE_PREFIX}{session}")
 }
 
-/// The opposite of [`exclusive_endpoint`]. `None` for other endpoints.
-pub fn session_of_endpoint(endpoint: &str) -> Option<&str> {
-    endpoint.strip_prefix(EXCLUSIVE_PREFIX)
+/// The opposite of [`exclusive_name`]. `None` for other names.
+pub fn session_of_server(server: &str) -> Option<&str> {
+    server.strip_prefix(EXCLUSIVE_PREFIX)
 }
 
 impl ServerRecord {
@@ -106,7 +106,7 @@ impl SessionRecord {
 
     /// Whether the session lives without a server. Its state is in the registry.
     pub fn is_parked(&self) -> bool {
-        self.state() == SessionState::Starting && self.endpoint.starts_with(PARKED_PREFIX)
+        self.state() == SessionState::Starting && self.server.starts_with(PARKED_PREFIX)
     }
 
     /// Whether a call of its client that is no statement waits for a server.
@@ -117,7 +117,7 @@ impl SessionRecord {
     /// The server to which the session should move now, for load.
     pub fn pending_move(&self, now_ms: u64) -> Option<&str> {
         let is_pending = !self.move_target.is_empty()
-            && self.move_target != self.endpoint
+            && self.move_target != self.server
             && now_ms < self.placed_at_ms.saturating_add(MOVE_TIMEOUT_MS);
         is_pending.then_some(&self.move_target)
     }
@@ -166,11 +166,11 @@ impl ServerRecord {
         !self.is_exclusive() && self.state() == ServerState::Ready && !self.draining
     }
 
-    /// The endpoint of its sessions.
-    pub fn endpoint(&self) -> String {
+    /// The name under which the statements of its sessions queue.
+    pub fn name(&self) -> String {
         match self.session_id.as_str() {
             "" => self.id.clone(),
-            session => exclusive_endpoint(session),
+            session => exclusive_name(session),
         }
     }
 

@@ -52,12 +52,12 @@ impl Registry {
         self.index.owned.get(&node.0).map_or(0, BTreeSet::len)
     }
 
-    /// The node that gets the next session on this endpoint: the UP node with the fewest sessions. In a tie, the lowest
-    /// id wins. A node that cannot reach the endpoint is only chosen if no node can reach it. `None` if no node is UP.
-    pub fn placement(&self, endpoint: &str, unreachable: &[Unreachable]) -> Option<NodeId> {
+    /// The node that gets the next session on this server: the UP node with the fewest sessions. In a tie, the lowest
+    /// id wins. A node that cannot reach the server is only chosen if no node can reach it. `None` if no node is UP.
+    pub fn placement(&self, server: &str, unreachable: &[Unreachable]) -> Option<NodeId> {
         let barred = |node| {
             let mut pairs = unreachable.iter();
-            pairs.any(|pair| pair.node_id == node && pair.endpoint == endpoint)
+            pairs.any(|pair| pair.node_id == node && pair.server == server)
         };
         placement::place(&self.load(), barred).map(NodeId)
     }

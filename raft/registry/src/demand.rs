@@ -3,7 +3,7 @@
 use libra_proto::registry::{PoolRecord, StatementRecord, StatementState};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{
-    EndpointDemand, EntryState, JobId, PoolDemand, QueueEntry, QueueId, SessionId,
+    EntryState, JobId, PoolDemand, QueueEntry, QueueId, ServerDemand, SessionId,
 };
 
 use super::indexes::PoolUsage;
@@ -12,47 +12,47 @@ use super::records::{holds_slot, is_open, is_streaming, waits_for_other, waits_f
 use super::state::Registry;
 
 impl Registry {
-    /// The names of the endpoints that have queued statements or slots in use.
-    pub fn endpoints_in_use(&self) -> impl Iterator<Item = &str> {
-        self.index.endpoints.keys().map(String::as_str)
+    /// The names of the servers that have queued statements or slots in use.
+    pub fn servers_in_use(&self) -> impl Iterator<Item = &str> {
+        self.index.servers.keys().map(String::as_str)
     }
 
-    /// The names of the endpoints on which statements run, or are still being stopped.
-    pub fn busy_endpoints(&self) -> impl Iterator<Item = &str> {
-        let endpoints = self.index.endpoints.iter();
-        let busy = endpoints.filter(|(_, endpoint)| endpoint.taken > 0 || endpoint.streaming > 0);
+    /// The names of the servers on which statements run, or are still being stopped.
+    pub fn busy_servers(&self) -> impl Iterator<Item = &str> {
+        let servers = self.index.servers.iter();
+        let busy = servers.filter(|(_, server)| server.taken > 0 || server.streaming > 0);
         busy.map(|(name, _)| name.as_str())
     }
 
-    /// Number of slots in use on an endpoint.
-    pub fn slots_taken(&self, endpoint: &str) -> u32 {
-        let found = self.index.endpoints.get(endpoint);
-        found.map_or(0, |endpoint| endpoint.taken)
+    /// Number of slots in use on a server.
+    pub fn slots_taken(&self, server: &str) -> u32 {
+        let found = self.index.servers.get(server);
+        found.map_or(0, |server| server.taken)
     }
 
-    /// The demand for slots of an endpoint: the pools with statements or a reserve on it, and the number of slots in use.
-    pub fn demand(&self, endpoint: &str) -> EndpointDemand {
+    /// The demand for slots of a server: the pools with statements or a reserve on it, and the number of slots in use.
+    pub fn demand(&self, server: &str) -> ServerDemand {
         let order = self.records.settings.map(|s| s.scheduler_mode());
-        let found = self.index.endpoints.get(endpoint);
-        let (reserves, idle) = (self.unused_reserves(endpoint), PoolUsage::default());
+        let found = self.index.servers.get(server);
+        let (reserves, idle) = (self.unused_reserves(server), PoolUsage::default());
         let pools = self.pools().filter_map(|pool| {
             let reserve = reserves.get(pool.name.as_str()).copied();
-            let usage = found.and_then(|endpoint| endpoint.pools.get(&pool.name));
+            let usage = found.and_then(|server| server.pools.get(&pool.name));
             let usage = usage.or(reserve.map(|_| &idle))?;
-            Some(self.pool_demand(endpoint, pool, usage, reserve.unwrap_or(0)))
+            Some(self.pool_demand(server, pool, usage, reserve.unwrap_or(0)))
         });
-        EndpointDemand {
-            slots: self.slots_of(endpoint),
-            taken: found.map_or(0, |endpoint| endpoint.taken),
+        ServerDemand {
+            slots: self.slots_of(server),
+            taken: found.map_or(0, |server| server.taken),
             order: order.unwrap_or_default(),
             pools: pools.collect(),
         }
     }
 
-    /// The endpoint and the pool of the statement; `None` if the registry no longer has the statement.
+    /// The server and the pool of the statement; `None` if the registry no longer has the statement.
     pub fn queue_id(&self, job: JobId) -> Option<QueueId> {
         self.statement(job).map(|statement| QueueId {
-            endpoint: statement.endpoint.clone(),
+            server: statement.server.clone(),
             pool: statement.pool.clone(),
         })
     }
@@ -95,7 +95,7 @@ impl Registry {
         }
     }
 
-    /// The statements of a pool on one endpoint: those that wait or hold a slot, and those that have ended recently
+    /// The statements of a pool on one server: those that wait or hold a slot, and those that have ended recently
     /// (among the last [`RECENT_ENDS`] of the registry). The ended statements show which user was served last.
     pub fn backlog(&self, place: &QueueId) -> Vec<QueueEntry> {
         let sessions = self.index.sessions.values();
@@ -106,7 +106,7 @@ impl Registry {
             .filter(|job| !self.records.cleanups.contains_key(job));
         let ours = |job: &JobId| {
             self.statement(*job).is_some_and(|statement| {
-                statement.endpoint == place.endpoint && statement.pool == place.pool
+                statement.server == place.server && statement.pool == place.pool
             })
         };
         let jobs = active.chain(ended).filter(ours);
@@ -118,61 +118,61 @@ impl Registry {
         self.session(id).is_some_and(is_open)
     }
 
-    /// Number of slots that the endpoint has; 0 before the settings are committed.
-    pub fn slots_of(&self, endpoint: &str) -> u32 {
-        match self.server_at(endpoint) {
-            Some(server) if server.slots != 0 => server.slots,
-            Some(server) => self.slots_of_group(server.group()),
+    /// Number of slots that the server has; 0 before the settings are committed.
+    pub fn slots_of(&self, server: &str) -> u32 {
+        match self.server_at(server) {
+            Some(record) if record.slots != 0 => record.slots,
+            Some(record) => self.slots_of_group(record.group()),
             None => self.settings().map_or(0, |settings| settings.slots),
         }
     }
 
-    /// Number of running streaming queries on the endpoint.
-    pub(super) fn streaming_queries(&self, endpoint: &str) -> u64 {
-        let found = self.index.endpoints.get(endpoint);
-        found.map_or(0, |endpoint| endpoint.streaming)
+    /// Number of running streaming queries on the server.
+    pub(super) fn streaming_queries(&self, server: &str) -> u64 {
+        let found = self.index.servers.get(server);
+        found.map_or(0, |server| server.streaming)
     }
 
-    /// Number of running streaming queries of one user on the endpoint.
-    pub(super) fn streaming_queries_of(&self, user: &str, endpoint: &str) -> u64 {
+    /// Number of running streaming queries of one user on the server.
+    pub(super) fn streaming_queries_of(&self, user: &str, server: &str) -> u64 {
         let running = self.running_statements();
-        let own = running.filter(|it| it.user == user && it.endpoint == endpoint);
+        let own = running.filter(|it| it.user == user && it.server == server);
         own.filter(|it| is_streaming(it)).count() as u64
     }
 
-    /// Number of new statements of the pool that could start at once on the endpoint.
-    pub fn spare_slots(&self, endpoint: &str, pool: &str) -> u32 {
-        if !self.has_room(endpoint, pool) || self.has_waiting(endpoint) {
+    /// Number of new statements of the pool that could start at once on the server.
+    pub fn spare_slots(&self, server: &str, pool: &str) -> u32 {
+        if !self.has_room(server, pool) || self.has_waiting(server) {
             return 0;
         }
         let room = self
             .pool(pool)
-            .map_or(0, |limits| self.room_in_pool(endpoint, limits));
+            .map_or(0, |limits| self.room_in_pool(server, limits));
         let room = room.min(self.unclaimed_room(pool).unwrap_or(u32::MAX));
-        room.min(self.free_slots(endpoint, pool))
+        room.min(self.free_slots(server, pool))
     }
 
-    /// Whether the endpoint and the pool have a free slot for another statement.
+    /// Whether the server and the pool have a free slot for another statement.
     ///
     /// Tests can switch this check off ([`Safety::SlotReferee`]): then every existing pool has a free slot.
-    pub(super) fn has_room(&self, endpoint: &str, pool: &str) -> bool {
+    pub(super) fn has_room(&self, server: &str, pool: &str) -> bool {
         let Some(limits) = self.records.pools.get(pool) else {
             return false;
         };
         if safety::is_off(Safety::SlotReferee) {
             return true;
         }
-        self.free_slots(endpoint, pool) > 0 && self.room_in_pool(endpoint, limits) > 0
+        self.free_slots(server, pool) > 0 && self.room_in_pool(server, limits) > 0
     }
 
-    /// Whether a queued statement could take a free slot of the endpoint now. New statements must be queued behind such
+    /// Whether a queued statement could take a free slot of the server now. New statements must be queued behind such
     /// a statement.
-    pub(super) fn has_waiting(&self, endpoint: &str) -> bool {
-        self.index.endpoints.get(endpoint).is_some_and(|found| {
+    pub(super) fn has_waiting(&self, server: &str) -> bool {
+        self.index.servers.get(server).is_some_and(|found| {
             found
                 .pools
                 .iter()
-                .any(|(pool, usage)| !usage.eligible.is_empty() && self.has_room(endpoint, pool))
+                .any(|(pool, usage)| !usage.eligible.is_empty() && self.has_room(server, pool))
         })
     }
 
@@ -181,24 +181,24 @@ impl Registry {
     pub(super) fn may_start(&self, statement: &StatementRecord) -> bool {
         let eligible = self
             .index
-            .endpoints
-            .get(&statement.endpoint)
-            .and_then(|endpoint| endpoint.pools.get(&statement.pool))
+            .servers
+            .get(&statement.server)
+            .and_then(|server| server.pools.get(&statement.pool))
             .is_some_and(|usage| usage.eligible.contains(&JobId(statement.job)));
-        eligible && self.has_room(&statement.endpoint, &statement.pool)
+        eligible && self.has_room(&statement.server, &statement.pool)
     }
 
-    /// The demand of a pool on the endpoint. If the pool is paused, none of its statements can start.
+    /// The demand of a pool on the server. If the pool is paused, none of its statements can start.
     fn pool_demand(
         &self,
-        endpoint: &str,
+        server: &str,
         pool: &PoolRecord,
         usage: &PoolUsage,
         unused_reserve: u32,
     ) -> PoolDemand {
         let eligible = if pool.paused { 0 } else { usage.eligible.len() };
         let max_running = (pool.max_running != 0).then(|| {
-            let room = self.room_to_assign(endpoint, pool);
+            let room = self.room_to_assign(server, pool);
             usage.taken.saturating_add(room)
         });
         PoolDemand {

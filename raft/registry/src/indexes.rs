@@ -37,7 +37,7 @@ pub(super) struct SessionJobs {
     pub(super) cleanups: BTreeSet<JobId>,
 }
 
-/// The statements of one pool on one endpoint.
+/// The statements of one pool on one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PoolUsage {
     /// Number of slots in use by running statements and clean-ups.
@@ -48,7 +48,7 @@ pub(super) struct PoolUsage {
     pub(super) eligible: BTreeSet<JobId>,
 }
 
-/// The statements of one user in one session, for one pool on one endpoint.
+/// The statements of one user in one session, for one pool on one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Share {
     /// Number of running statements.
@@ -57,7 +57,7 @@ pub(super) struct Share {
     pub(super) queued: BTreeSet<JobId>,
 }
 
-/// The [`Share`] of each user and session in one pool on one endpoint.
+/// The [`Share`] of each user and session in one pool on one server.
 pub(super) type Shares = BTreeMap<String, BTreeMap<String, Share>>;
 
 /// The queued and running statements of one user.
@@ -68,16 +68,16 @@ pub(super) struct UserJobs {
     pub(super) queued_bytes: u64,
 }
 
-/// The slots in use and the pools of one endpoint.
+/// The slots in use and the pools of one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Endpoint {
+pub(super) struct ServerUsage {
     pub(super) taken: u32,
     /// Number of running streaming queries. They take no slots.
     pub(super) streaming: u64,
     pub(super) pools: BTreeMap<String, PoolUsage>,
 }
 
-/// Numbers of statements of one pool on all endpoints.
+/// Numbers of statements of one pool on all servers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct PoolJobs {
     pub(super) queued: u64,
@@ -87,9 +87,9 @@ pub(super) struct PoolJobs {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Indexes {
     pub(super) sessions: BTreeMap<String, SessionJobs>,
-    pub(super) endpoints: BTreeMap<String, Endpoint>,
+    pub(super) servers: BTreeMap<String, ServerUsage>,
     pub(super) pools: BTreeMap<String, PoolJobs>,
-    /// Queued and running statements by endpoint and pool.
+    /// Queued and running statements by server and pool.
     pub(super) shares: BTreeMap<String, BTreeMap<String, Shares>>,
     /// The queued and running statements of each user.
     pub(super) users: BTreeMap<String, UserJobs>,
@@ -223,15 +223,15 @@ impl Indexes {
                 count(&mut self.running, 1, present);
                 if holds_slot(statement) {
                     self.with_pool(&statement.pool, |pool| count(&mut pool.running, 1, present));
-                    self.mark_slot(&statement.endpoint, &statement.pool, present);
-                    self.with_usage(&statement.endpoint, &statement.pool, |_, usage| {
+                    self.mark_slot(&statement.server, &statement.pool, present);
+                    self.with_usage(&statement.server, &statement.pool, |_, usage| {
                         put(&mut usage.running, job, present);
                     });
                     self.with_share(statement, |share| count(&mut share.running, 1, present));
                 }
                 if is_streaming(statement) {
-                    edit(&mut self.endpoints, &statement.endpoint, |endpoint| {
-                        count(&mut endpoint.streaming, 1, present);
+                    edit(&mut self.servers, &statement.server, |server| {
+                        count(&mut server.streaming, 1, present);
                     });
                 }
                 if statement.waits_again && open {
@@ -270,7 +270,7 @@ impl Indexes {
     /// If `present` is true, adds a waiting statement to the statements that can start, else removes it from them.
     pub(super) fn mark_eligible(&mut self, statement: &StatementRecord, present: bool) {
         let job = JobId(statement.job);
-        self.with_usage(&statement.endpoint, &statement.pool, |_, usage| {
+        self.with_usage(&statement.server, &statement.pool, |_, usage| {
             put(&mut usage.eligible, job, present);
         });
     }
@@ -282,7 +282,7 @@ impl Indexes {
         self.with_session(&cleanup.session_id, |jobs| {
             put(&mut jobs.cleanups, job, present)
         });
-        self.mark_slot(&cleanup.endpoint, &cleanup.pool, present);
+        self.mark_slot(&cleanup.server, &cleanup.pool, present);
     }
 
     /// If `present` is true, adds a session to the indexes, else removes it from them.
@@ -360,8 +360,8 @@ impl Indexes {
         }
     }
 
-    fn mark_slot(&mut self, endpoint: &str, pool: &str, present: bool) {
-        self.with_usage(endpoint, pool, |taken, usage| {
+    fn mark_slot(&mut self, server: &str, pool: &str, present: bool) {
+        self.with_usage(server, pool, |taken, usage| {
             let step = |n: u32| {
                 if present {
                     n.saturating_add(1)
@@ -383,7 +383,7 @@ impl Indexes {
     }
 
     fn with_share(&mut self, statement: &StatementRecord, change: impl FnOnce(&mut Share)) {
-        edit(&mut self.shares, &statement.endpoint, |pools| {
+        edit(&mut self.shares, &statement.server, |pools| {
             edit(pools, &statement.pool, |users| {
                 edit(users, &statement.user, |sessions| {
                     edit(sessions, &statement.session_id, change);
@@ -394,11 +394,11 @@ impl Indexes {
 
     fn with_usage(
         &mut self,
-        endpoint: &str,
+        server: &str,
         pool: &str,
         change: impl FnOnce(&mut u32, &mut PoolUsage),
     ) {
-        edit(&mut self.endpoints, endpoint, |at| {
+        edit(&mut self.servers, server, |at| {
             let taken = &mut at.taken;
             edit(&mut at.pools, pool, |usage| change(taken, usage));
         });

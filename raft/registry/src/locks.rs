@@ -7,7 +7,7 @@ use libra_proto::types::{AbandonedCommit, BatchId, JobId, LockAnswer, LockReport
 
 use super::state::Registry;
 
-/// Libra gives an application up after a minute of silence, although its driver may still run. If the application is
+/// Libra gives a server up after a minute of silence, although its driver may still run. If the server is
 /// removed sooner than this, somebody has seen its end.
 const PROVEN_END_WITHIN_MS: u64 = 50_000;
 
@@ -113,8 +113,8 @@ impl Registry {
 
     /// Whether the record of a process can go: the process has certainly ended, or has left and holds nothing.
     pub fn is_gone(&self, owner: &LockOwner) -> bool {
-        if !owner.application_id.is_empty() {
-            let is_removed = self.server(&owner.application_id).is_none();
+        if !owner.server_id.is_empty() {
+            let is_removed = self.server(&owner.server_id).is_none();
             let silence_ms = self.clock_ms().saturating_sub(owner.heard_at_ms);
             return is_removed && (owner.locks.is_empty() || silence_ms < PROVEN_END_WITHIN_MS);
         }

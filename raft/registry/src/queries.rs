@@ -23,7 +23,7 @@ pub struct StatementCounts {
     pub total: u64,
 }
 
-/// Number of statements of a pool, on all endpoints.
+/// Number of statements of a pool, on all servers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PoolLoad {
     pub running: u64,
@@ -118,13 +118,13 @@ impl Registry {
         self.settings_changed_at
     }
 
-    /// The live sessions on an endpoint.
+    /// The live sessions on a server.
     pub fn live_sessions_at<'a>(
         &'a self,
-        endpoint: &'a str,
+        server: &'a str,
     ) -> impl Iterator<Item = &'a SessionRecord> {
         let live = self.live_sessions();
-        live.filter(move |session| session.endpoint == endpoint)
+        live.filter(move |session| session.server == server)
     }
 
     /// The session with this id, in any state; `None` if the registry has no such session.
@@ -262,11 +262,11 @@ impl Registry {
             .filter_map(|job| self.records.cleanups.get(job))
     }
 
-    /// Operations on the endpoint that keep their slots although their statements have ended, because Spark may still
+    /// Operations on the server that keep their slots although their statements have ended, because Spark may still
     /// run them.
-    pub fn kept_slots<'a>(&'a self, endpoint: &'a str) -> impl Iterator<Item = &'a CleanupRecord> {
+    pub fn kept_slots<'a>(&'a self, server: &'a str) -> impl Iterator<Item = &'a CleanupRecord> {
         let cleanups = self.records.cleanups.values();
-        cleanups.filter(move |cleanup| cleanup.endpoint == endpoint)
+        cleanups.filter(move |cleanup| cleanup.server == server)
     }
 
     /// Whether the statement has ended, and keeps its slot because Spark may still run its operation.
@@ -313,8 +313,8 @@ impl Registry {
 
     /// Number of the user's queued statements in the pool.
     pub(super) fn queued_by(&self, user: &str, pool: &str) -> u64 {
-        let endpoints = self.index.shares.values();
-        let sessions = endpoints.filter_map(|pools| pools.get(pool)?.get(user));
+        let servers = self.index.shares.values();
+        let sessions = servers.filter_map(|pools| pools.get(pool)?.get(user));
         let shares = sessions.flat_map(BTreeMap::values);
         shares.map(|share| share.queued.len() as u64).sum()
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use libra_proto::registry::{PoolRecord, StatementRecord};
 use libra_proto::types::{PoolShare, free_for_pool, shares};
 
-use super::indexes::Endpoint;
+use super::indexes::ServerUsage;
 use super::records::has_intent;
 use super::state::Registry;
 
@@ -13,20 +13,20 @@ use super::state::Registry;
 const YOUNG_FOR_MS: u64 = 10_000;
 
 impl Registry {
-    /// The reserved slots of each pool that wants some on the endpoint. An exclusive server has none.
-    pub fn slot_reserves(&self, endpoint: &str) -> Vec<(&PoolRecord, u32)> {
-        let server = self.shared_server(endpoint);
-        server.map_or_else(Vec::new, |it| {
-            self.reserves_in_group(it.group(), self.slots_of(endpoint))
+    /// The reserved slots of each pool that wants some on the server. An exclusive server has none.
+    pub fn slot_reserves(&self, server: &str) -> Vec<(&PoolRecord, u32)> {
+        let record = self.shared_server(server);
+        record.map_or_else(Vec::new, |it| {
+            self.reserves_in_group(it.group(), self.slots_of(server))
         })
     }
 
-    /// How many free slots of the endpoint the pool may take. The pool's own limit does not matter here.
-    pub fn free_slots(&self, endpoint: &str, pool: &str) -> u32 {
-        let reserves = self.unused_reserves(endpoint);
+    /// How many free slots of the server the pool may take. The pool's own limit does not matter here.
+    pub fn free_slots(&self, server: &str, pool: &str) -> u32 {
+        let reserves = self.unused_reserves(server);
         let free = self
-            .slots_of(endpoint)
-            .saturating_sub(self.slots_taken(endpoint));
+            .slots_of(server)
+            .saturating_sub(self.slots_taken(server));
         free_for_pool(
             free,
             reserves.get(pool).copied().unwrap_or(0),
@@ -36,27 +36,27 @@ impl Registry {
 
     /// The number of slots that are kept free now, by pool. A pool that runs less than its reserve always gets the rest.
     /// What is kept in place of long statements comes after that, and leaves one slot to the pools without a reserve.
-    pub(super) fn unused_reserves(&self, endpoint: &str) -> BTreeMap<&str, u32> {
-        let reserves = self.slot_reserves(endpoint);
-        let found = self.index.endpoints.get(endpoint);
+    pub(super) fn unused_reserves(&self, server: &str) -> BTreeMap<&str, u32> {
+        let reserves = self.slot_reserves(server);
+        let found = self.index.servers.get(server);
         let taken = |pool: &PoolRecord| {
             found
                 .and_then(|it| it.pools.get(&pool.name))
                 .map_or(0, |it| it.taken)
         };
         let with_reserves: u32 = reserves.iter().map(|(pool, _)| taken(pool)).sum();
-        let others = self.slots_taken(endpoint).saturating_sub(with_reserves);
+        let others = self.slots_taken(server).saturating_sub(with_reserves);
         let claimed: u32 = reserves
             .iter()
             .map(|(pool, reserve)| taken(pool).max(*reserve))
             .sum();
         let mut left = self
-            .slots_of(endpoint)
+            .slots_of(server)
             .saturating_sub(claimed + others.max(1));
         let mut kept = BTreeMap::new();
         for (pool, reserve) in reserves {
             let guaranteed = reserve.saturating_sub(taken(pool));
-            let wanted = self.unused_reserve(endpoint, &pool.name, reserve);
+            let wanted = self.unused_reserve(server, &pool.name, reserve);
             let more = wanted.saturating_sub(guaranteed).min(left);
             left -= more;
             kept.insert(pool.name.as_str(), guaranteed + more);
@@ -66,8 +66,8 @@ impl Registry {
 
     /// Long statements do not use up the reserve. So that they cannot push other pools out, nothing is kept beyond twice
     /// the reserve, or the pool's share if that is larger.
-    fn unused_reserve(&self, endpoint: &str, pool: &str, reserve: u32) -> u32 {
-        let found = self.index.endpoints.get(endpoint);
+    fn unused_reserve(&self, server: &str, pool: &str, reserve: u32) -> u32 {
+        let found = self.index.servers.get(server);
         let Some((found, usage)) = found.and_then(|it| Some((it, it.pools.get(pool)?))) else {
             return reserve;
         };
@@ -80,7 +80,7 @@ impl Registry {
             .filter(|it| self.counts_as_reserve(it))
             .take(reserve as usize);
         let unused = reserve - young.count() as u32;
-        let slots = self.slots_of(endpoint);
+        let slots = self.slots_of(server);
         let limit = 2 * reserve;
         if unused == 0 || usage.taken + unused <= limit {
             return unused;
@@ -98,8 +98,8 @@ impl Registry {
             && own_locks.all(|(_, lock)| self.locks_before(lock).next().is_none())
     }
 
-    fn share_among_busy_pools(&self, slots: u32, endpoint: &Endpoint, pool: &str) -> u32 {
-        let busy: Vec<_> = endpoint
+    fn share_among_busy_pools(&self, slots: u32, server: &ServerUsage, pool: &str) -> u32 {
+        let busy: Vec<_> = server
             .pools
             .keys()
             .filter_map(|name| self.pool(name))

@@ -77,9 +77,9 @@ impl Registry {
     /// its user. They would end with the server.
     fn is_needed_by_guests(&self, host: &SessionRecord) -> bool {
         let is_of_user = host.mode() == Mode::Shared;
-        !host.application_id.is_empty()
+        !host.exclusive_server_id.is_empty()
             && self
-                .live_sessions_at(&host.endpoint)
+                .live_sessions_at(&host.server)
                 .any(|it| is_of_thrift(it) || is_of_user && it.client.is_some())
     }
 

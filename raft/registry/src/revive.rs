@@ -13,9 +13,7 @@ use libra_proto::registry::{
     Settings, Sharing, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord,
     Written,
 };
-use libra_proto::types::{
-    BatchId, DEFAULT_GROUP, ErrorClass, JobId, parked_endpoint, sorted_names,
-};
+use libra_proto::types::{BatchId, DEFAULT_GROUP, ErrorClass, JobId, parking_name, sorted_names};
 use uuid::Uuid;
 
 use super::error::reject;
@@ -33,8 +31,8 @@ const JOBS_SKIPPED: u64 = 1_000_000;
 pub(super) struct Plan<'a> {
     /// Current registry time.
     pub(super) now: u64,
-    /// The endpoints of the new cluster; empty = the restored sessions keep their endpoints.
-    pub(super) endpoints: &'a [String],
+    /// The servers of the new cluster; empty = the restored sessions keep their servers.
+    pub(super) servers: &'a [String],
     pub(super) unreachable: &'a [Unreachable],
     /// 16 bytes that are unique to this restore. The ids of new Spark sessions are derived from them.
     pub(super) seed: &'a [u8],
@@ -54,7 +52,7 @@ pub(super) fn revive(
         ..Restored::default()
     };
     let server_groups = server_groups(present, &backup);
-    let moved = moved_endpoints(present, &backup, &server_groups, plan);
+    let moved = moved_servers(present, &backup, &server_groups, plan);
     let cleanups = cleanups(&backup, &moved);
     let mut revival = Revival {
         present,
@@ -68,12 +66,12 @@ pub(super) fn revive(
     for (id, session) in &backup.sessions {
         let (mut session, lives) = revival.session(Arc::unwrap_or_clone(Arc::clone(session)))?;
         summary.sessions_reopened += u64::from(lives);
-        // The old driver belongs to the old cluster, so the session gets a new application.
-        let old = std::mem::take(&mut session.application_id);
+        // The old driver belongs to the old cluster, so the session gets a new server.
+        let old = std::mem::take(&mut session.exclusive_server_id);
         if let Some(old) = backup.servers.get(&old).filter(|_| lives) {
-            let application = launched_anew(old, &session, plan.now);
-            session.application_id.clone_from(&application.id);
-            servers.insert(application.id.clone(), application);
+            let server = launched_anew(old, &session, plan.now);
+            session.exclusive_server_id.clone_from(&server.id);
+            servers.insert(server.id.clone(), server);
         }
         sessions.insert(id.clone(), Arc::new(session));
     }
@@ -151,10 +149,10 @@ fn tokens(
     tokens
 }
 
-/// Creates an application with the settings of the old one. It still has to be launched.
+/// Creates a server with the settings of the old one. It still has to be launched.
 fn launched_anew(old: &ServerRecord, session: &SessionRecord, now: u64) -> ServerRecord {
     ServerRecord {
-        // The id of the Spark session is unique, so the application can have the same id.
+        // The id of the Spark session is unique, so the server can have the same id.
         id: session.spark_session_id.clone(),
         revision: 1,
         state: ServerState::Starting.into(),
@@ -214,25 +212,25 @@ fn server_groups(present: &Records, backup: &Records) -> BTreeMap<String, Server
     groups
 }
 
-/// Endpoints in the backup that the new cluster does not have, each with the endpoint that replaces it.
-fn moved_endpoints(
+/// Servers in the backup that the new cluster does not have, each with the server that replaces it.
+fn moved_servers(
     present: &Records,
     backup: &Records,
     groups: &BTreeMap<String, ServerGroupRecord>,
     plan: &Plan,
 ) -> BTreeMap<String, String> {
     let sessions = backup.sessions.values();
-    let shared = sessions.filter(|session| session.application_id.is_empty());
+    let shared = sessions.filter(|session| session.exclusive_server_id.is_empty());
     let parked = shared.clone().filter_map(|session| {
         let settings = groups.get(session.group())?.settings.as_ref()?;
         settings
             .is_elastic()
-            .then(|| (session.endpoint.clone(), parked_endpoint(session.group())))
+            .then(|| (session.server.clone(), parking_name(session.group())))
     });
-    let all: BTreeMap<&String, &str> = shared.map(|it| (&it.endpoint, it.group())).collect();
+    let all: BTreeMap<&String, &str> = shared.map(|it| (&it.server, it.group())).collect();
     let gone = all
         .into_iter()
-        .filter(|(name, _)| !plan.endpoints.contains(name));
+        .filter(|(name, _)| !plan.servers.contains(name));
     let group_of = |id: &str| {
         present
             .servers
@@ -240,14 +238,14 @@ fn moved_endpoints(
             .map_or(DEFAULT_GROUP, ServerRecord::group)
     };
     let replaced = gone.enumerate().filter_map(|(turn, (name, group))| {
-        let in_group = plan.endpoints.iter().filter(|it| group_of(it) == group);
+        let in_group = plan.servers.iter().filter(|it| group_of(it) == group);
         Some((name.clone(), in_group.cycle().nth(turn)?.clone()))
     });
     replaced.chain(parked).collect()
 }
 
 /// Returns the clean-ups for all operations that may still run in Spark: those in the backup, and one for each
-/// statement that was running. Operations on endpoints that the new cluster does not have cannot be cleaned up, so
+/// statement that was running. Operations on servers that the new cluster does not have cannot be cleaned up, so
 /// they hold no slot.
 fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobId, CleanupRecord> {
     let running = backup.statements.values();
@@ -255,7 +253,7 @@ fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobI
     let left = running.filter_map(|statement| {
         let session = backup.sessions.get(&statement.session_id)?;
         let incarnation = statement.incarnation_in(session)?.clone();
-        session.application_id.is_empty().then_some(())?;
+        session.exclusive_server_id.is_empty().then_some(())?;
         Some((
             JobId(statement.job),
             cleanup(statement, session, incarnation),
@@ -268,10 +266,10 @@ fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobI
         .filter(|(_, it)| {
             !backup
                 .servers
-                .get(&it.endpoint)
+                .get(&it.server)
                 .is_some_and(ServerRecord::is_elastic)
         })
-        .filter(|(_, cleanup)| !moved.contains_key(&cleanup.endpoint))
+        .filter(|(_, cleanup)| !moved.contains_key(&cleanup.server))
         .collect()
 }
 
@@ -283,7 +281,7 @@ fn cleanup(
     CleanupRecord {
         job: statement.job,
         session_id: session.session_id.clone(),
-        endpoint: statement.endpoint.clone(),
+        server: statement.server.clone(),
         pool: statement.pool.clone(),
         operation_id: statement.operation_id.clone(),
         incarnation: Some(incarnation),
@@ -368,8 +366,8 @@ impl Revival<'_> {
     /// Returns the restored session, and whether it is live.
     fn session(&mut self, mut session: SessionRecord) -> Result<(SessionRecord, bool), Rejection> {
         let id = session.session_id.clone();
-        if let Some(endpoint) = self.moved.get(&session.endpoint) {
-            session.endpoint.clone_from(endpoint);
+        if let Some(server) = self.moved.get(&session.server) {
+            session.server.clone_from(server);
         }
         let known = self.present.sessions.get(&id);
         let known = known.map_or(0, |session| session.epoch);
@@ -419,7 +417,7 @@ impl Revival<'_> {
     fn owner(&mut self, session: &SessionRecord) -> Result<u64, Rejection> {
         let barred = |node| {
             let mut pairs = self.plan.unreachable.iter();
-            pairs.any(|pair| pair.node_id == node && pair.endpoint == session.endpoint)
+            pairs.any(|pair| pair.node_id == node && pair.server == session.server)
         };
         let owner = place(&self.load, barred);
         let owner =

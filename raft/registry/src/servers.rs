@@ -7,7 +7,7 @@ use libra_proto::registry::{
     NodeState, PoolRecord, ServerGroupRecord, ServerGroupSettings, ServerRecord, ServerState,
     SessionRecord, Sharing,
 };
-use libra_proto::types::{DEFAULT_GROUP, JobId, NodeId, fit_reserves, session_of_endpoint};
+use libra_proto::types::{DEFAULT_GROUP, JobId, NodeId, fit_reserves, session_of_server};
 
 use super::records::{holds_slot, waits_for_other, waits_for_slot};
 use super::state::Registry;
@@ -63,11 +63,11 @@ impl Registry {
         self.server(id).filter(|it| !it.is_exclusive())
     }
 
-    /// The server behind a session's endpoint, if there is one now.
-    pub fn server_at(&self, endpoint: &str) -> Option<&ServerRecord> {
-        match session_of_endpoint(endpoint) {
-            Some(id) => self.server(&self.records.sessions.get(id)?.application_id),
-            None => self.server(endpoint),
+    /// The server with this name, if there is one now.
+    pub fn server_at(&self, server: &str) -> Option<&ServerRecord> {
+        match session_of_server(server) {
+            Some(id) => self.server(&self.records.sessions.get(id)?.exclusive_server_id),
+            None => self.server(server),
         }
     }
 
@@ -112,8 +112,8 @@ impl Registry {
 
     /// Whether a session, a statement, an unread result or a lock still needs the server. Kept slots do not.
     pub fn is_server_in_use(&self, id: &str) -> bool {
-        self.unended_sessions().any(|it| it.endpoint == id)
-            || self.running_statements().any(|it| it.endpoint == id)
+        self.unended_sessions().any(|it| it.server == id)
+            || self.running_statements().any(|it| it.server == id)
             || self.locks().any(|(owner, _)| owner.server == id)
     }
 
@@ -230,7 +230,7 @@ impl Registry {
         let room = |pool: &'a PoolRecord| (pool.name.as_str(), self.room_in_pool("", pool));
         let mut room: BTreeMap<&str, u32> = self.pools().map(room).collect();
         self.live_sessions()
-            .filter(move |it| it.group() == group && session_of_endpoint(&it.endpoint).is_none())
+            .filter(move |it| it.group() == group && session_of_server(&it.server).is_none())
             .map(move |session| (session, self.demand_of_session(session, &mut room)))
     }
 

@@ -36,33 +36,27 @@ impl Registry {
         self.check_statements()?;
         self.check_cleanups()?;
         self.check_owners()?;
-        self.check_applications()?;
+        self.check_servers()?;
         self.check_levels()?;
         self.check_requests()
     }
 
-    /// Checks that each session and its application refer to each other.
-    fn check_applications(&self) -> Result<(), Violation> {
+    /// Checks that each session and its server refer to each other.
+    fn check_servers(&self) -> Result<(), Violation> {
         for session in self.records.sessions.values() {
-            let id = &session.application_id;
+            let id = &session.exclusive_server_id;
             let owner = self.server(id).map(|it| &it.session_id);
             if !id.is_empty() && owner != Some(&session.session_id) {
-                return violation(
-                    &session.session_id,
-                    "has an application that is not its own",
-                );
+                return violation(&session.session_id, "has a server that is not its own");
             }
         }
-        for application in self
+        for server in self
             .launched_servers()
             .filter(|it| !it.session_id.is_empty())
         {
-            let session = self.records.sessions.get(&application.session_id);
-            if session.is_none_or(|session| session.application_id != application.id) {
-                return violation(
-                    &application.id,
-                    "is of a session that has another application",
-                );
+            let session = self.records.sessions.get(&server.session_id);
+            if session.is_none_or(|session| session.exclusive_server_id != server.id) {
+                return violation(&server.id, "is of a session that has another server");
             }
         }
         Ok(())
@@ -151,8 +145,8 @@ impl Registry {
             if state.has_ended() != (statement.completed_at_ms != 0) && self.clock_ms() != 0 {
                 return violation(job, "has an end without a time, or a time without an end");
             }
-            if statement.endpoint != session.endpoint && !state.has_ended() && !stays {
-                return violation(job, "is active on another endpoint than its session");
+            if statement.server != session.server && !state.has_ended() && !stays {
+                return violation(job, "is active on another server than its session");
             }
             if statement.job > self.records.last_job || !self.is_indexed(*job) {
                 return violation(

@@ -19,7 +19,7 @@ pub enum WaitReason {
     SessionStarting,
     /// The statement's pool has reached its limit of running statements.
     PoolLimit,
-    /// All slots of the Spark endpoint are taken, or other statements come first.
+    /// All slots of the Spark server are taken, or other statements come first.
     Slot,
 }
 
@@ -27,7 +27,7 @@ pub enum WaitReason {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Waiting {
     pub reason: WaitReason,
-    /// Number of queued statements in the same pool that will start before this one. Those on other endpoints count
+    /// Number of queued statements in the same pool that will start before this one. Those on other servers count
     /// only if the pool has a limit. With [`WaitReason::EarlierStatement`]: the earlier statements of its session that
     /// have not ended.
     pub ahead: u64,
@@ -66,16 +66,16 @@ impl Registry {
             if let Some(in_session) = self.waiting_in_session(statement) {
                 waiting.insert(JobId(statement.job), in_session);
             } else if statement.state() == StatementState::Queued {
-                let queue = (statement.endpoint.as_str(), statement.pool.as_str());
+                let queue = (statement.server.as_str(), statement.pool.as_str());
                 let wanted = queues.entry(queue).or_default();
                 wanted.insert(JobId(statement.job), statement);
             }
         }
-        for ((endpoint, pool), wanted) in queues {
+        for ((server, pool), wanted) in queues {
             let is_at_limit = self
                 .pool(pool)
-                .is_some_and(|pool| self.room_to_assign(endpoint, pool) == 0);
-            for (job, ahead) in self.start_order(endpoint, pool).into_iter().zip(0..) {
+                .is_some_and(|pool| self.room_to_assign(server, pool) == 0);
+            for (job, ahead) in self.start_order(server, pool).into_iter().zip(0..) {
                 if let Some(statement) = wanted.get(&job) {
                     let reason = self.wait_reason(statement, is_at_limit);
                     waiting.insert(job, Waiting { reason, ahead });
@@ -114,13 +114,13 @@ impl Registry {
         }
     }
 
-    /// The queued statements of a pool on one endpoint, in the order in which they would start if enough slots became
-    /// free now. If the pool has a limit, its statements on all endpoints compete, so all of them are returned.
-    fn start_order(&self, endpoint: &str, pool: &str) -> Vec<JobId> {
+    /// The queued statements of a pool on one server, in the order in which they would start if enough slots became
+    /// free now. If the pool has a limit, its statements on all servers compete, so all of them are returned.
+    fn start_order(&self, server: &str, pool: &str) -> Vec<JobId> {
         let is_limited = self.pool(pool).is_some_and(|it| it.max_running != 0);
-        let endpoints = self.index.shares.iter();
-        let endpoints = endpoints.filter(|(name, _)| is_limited || *name == endpoint);
-        let shares = endpoints.filter_map(|(_, pools)| pools.get(pool));
+        let servers = self.index.shares.iter();
+        let servers = servers.filter(|(name, _)| is_limited || *name == server);
+        let shares = servers.filter_map(|(_, pools)| pools.get(pool));
         let mode = self.records.pools.get(pool).map(|p| p.scheduling_mode());
         let fair = mode != Some(SchedulingMode::Fifo);
         let mut start_order: Vec<Turn> = Vec::new();

@@ -24,7 +24,7 @@ pub struct Options {
     /// Seed for victims, combinations of faults and work.
     #[arg(skip)]
     pub seed: u64,
-    /// A real Spark Connect endpoint, `sc://host:port`, instead of the stub.
+    /// A real Spark Connect server, `sc://host:port`, instead of the stub.
     #[arg(long, requires = "spark_ui")]
     pub spark: Option<String>,
     /// The UI of that Spark server, `http://host:port`, which shows what it ran.

@@ -70,7 +70,7 @@ impl Rig {
             None => DEFAULT_SLOTS,
         };
         let mut ground = Ground::new(fault, options, hosts)?;
-        let mut builder = Cluster::on(backend.endpoint())
+        let mut builder = Cluster::on(backend.address())
             .nodes(options.nodes)
             .isolated(MAX_SESSIONS)
             .set("libra.scheduler.slots", slots);
@@ -123,8 +123,8 @@ impl Rig {
     /// # Errors
     /// If the cluster uses a real Spark.
     pub(super) fn spark_port(&self) -> Result<u16> {
-        let endpoint = self.stub()?.connection_string();
-        let (_, port) = endpoint.rsplit_once(':').context("no port")?;
+        let address = self.stub()?.connection_string();
+        let (_, port) = address.rsplit_once(':').context("no port")?;
         Ok(port.parse()?)
     }
 
@@ -145,9 +145,9 @@ impl Rig {
 
 impl SparkBackend {
     async fn start(options: &Options, place: &Place) -> Result<Self> {
-        if let (Some(endpoint), Some(ui)) = (&options.spark, &options.spark_ui) {
+        if let (Some(address), Some(ui)) = (&options.spark, &options.spark_ui) {
             return Ok(Self::Spark(SharedSpark {
-                endpoint: endpoint.clone(),
+                address: address.clone(),
                 rest: SparkRest::new(ui)?,
             }));
         }
@@ -164,10 +164,10 @@ impl SparkBackend {
         Ok(Self::Stub(Arc::new(stub)))
     }
 
-    fn endpoint(&self) -> &str {
+    fn address(&self) -> &str {
         match self {
             Self::Stub(stub) => stub.connection_string(),
-            Self::Spark(spark) => &spark.endpoint,
+            Self::Spark(spark) => &spark.address,
         }
     }
 }

@@ -205,7 +205,7 @@ pub struct Libra {
 }
 
 impl Libra {
-    /// A coordinator in SHARED mode on this Spark endpoint.
+    /// A coordinator in SHARED mode on this Spark server.
     #[must_use]
     pub fn on(spark: &str) -> LibraBuilder {
         LibraBuilder::default().set("spark.remote", spark)

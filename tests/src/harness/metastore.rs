@@ -140,10 +140,10 @@ impl Metastore {
             .conf("spark.sql.filesourceTableRelationCacheSize", "1000")
     }
 
-    /// Configures coordinators to launch an application on this machine for each session. The applications have their
+    /// Configures coordinators to launch a server on this machine for each session. The servers have their
     /// tables here.
     #[must_use]
-    pub fn configure_applications(&self, builder: ClusterBuilder) -> ClusterBuilder {
+    pub fn configure_exclusive_servers(&self, builder: ClusterBuilder) -> ClusterBuilder {
         let builder = match built_plugin() {
             Some(jar) => builder.set("spark.launch.jar", jar),
             None => builder,
@@ -153,7 +153,7 @@ impl Metastore {
             .set("spark.catalog.warehouse", self.warehouse())
             .set("spark.launch.master", "local[2]")
             .set("spark.launch.spark-home", self.home.display())
-            // Applications outlive a killed coordinator, but must not outlive the test for long.
+            // Servers outlive a killed coordinator, but must not outlive the test for long.
             .set("spark.launch.outlives-minutes", "0.5")
     }
 }

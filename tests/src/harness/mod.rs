@@ -4,7 +4,7 @@
 //! - [`SparkServer`] is a Spark server of one test, which may kill it. [`SharedSpark`] is the
 //!   server that `tests/run` starts for all tests.
 //! - [`Metastore`] is a catalog that several Spark servers share. [`Lake`] adds an object store and table formats.
-//! - [`Standalone`] is a Spark Standalone cluster, for applications that Libra launches. [`Yarn`] is a
+//! - [`Standalone`] is a Spark Standalone cluster, for servers that Libra launches. [`Yarn`] is a
 //!   Hadoop cluster.
 //! - [`Libra`] is one coordinator process with its own data directory.
 //! - [`Cluster`] is a cluster of coordinators. [`Links`] controls the network between them.

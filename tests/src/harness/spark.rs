@@ -34,8 +34,8 @@ const READY_WITHIN: Duration = Duration::from_secs(180);
 /// `LIBRA_TEST_SPARK_UI`.
 #[derive(Debug, Clone)]
 pub struct SharedSpark {
-    /// Its endpoint, `sc://host:port`.
-    pub endpoint: String,
+    /// Its address, `sc://host:port`.
+    pub address: String,
     /// Spark's own record of what it ran.
     pub rest: SparkRest,
 }
@@ -46,9 +46,9 @@ impl SharedSpark {
     /// # Errors
     /// If a variable is not set.
     pub fn find() -> Result<Self> {
-        let endpoint = required("LIBRA_TEST_SPARK")?;
+        let address = required("LIBRA_TEST_SPARK")?;
         let rest = SparkRest::new(&required("LIBRA_TEST_SPARK_UI")?)?;
-        Ok(Self { endpoint, rest })
+        Ok(Self { address, rest })
     }
 }
 
@@ -254,9 +254,9 @@ impl SparkServer {
         }
     }
 
-    /// Endpoint, which stays the same after a restart.
+    /// Its address, which stays the same after a restart.
     #[must_use]
-    pub fn endpoint(&self) -> String {
+    pub fn address(&self) -> String {
         format!("sc://127.0.0.1:{}", self.grpc)
     }
 

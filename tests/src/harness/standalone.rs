@@ -1,4 +1,4 @@
-//! A Spark Standalone cluster with a master and a worker, for applications that Libra launches.
+//! A Spark Standalone cluster with a master and a worker, for servers that Libra launches.
 //!
 //! **Invariant:** both listen on 127.0.0.1 only. Drivers and executors belong to the worker's
 //! process group and end with it.
@@ -257,7 +257,7 @@ impl Standalone {
         format!("spark://127.0.0.1:{}", self.master)
     }
 
-    /// Configuration of launched applications: two executors, little memory.
+    /// Configuration of launched servers: two executors, little memory.
     #[must_use]
     pub fn conf() -> [(&'static str, &'static str); 5] {
         [
@@ -282,7 +282,7 @@ impl Standalone {
         self
     }
 
-    /// Settings of coordinators that launch an application here for each session.
+    /// Settings of coordinators that launch a server here for each session.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let mut conf = json!(self.conf);
         conf[SUBMISSION_PORT] = self.submissions.to_string().into();
@@ -318,7 +318,7 @@ impl Standalone {
         }
     }
 
-    /// Configures three coordinators to launch an application here for each session.
+    /// Configures three coordinators to launch a server here for each session.
     #[must_use]
     pub fn configure_cluster(&self, builder: ClusterBuilder) -> ClusterBuilder {
         let options = ProcessOptions {
@@ -332,7 +332,7 @@ impl Standalone {
         settings.fold(nodes, |nodes, (key, value)| nodes.set(key, value))
     }
 
-    /// Configures one coordinator to launch an application here for each session.
+    /// Configures one coordinator to launch a server here for each session.
     #[must_use]
     pub fn configure_node(&self, builder: LibraBuilder) -> LibraBuilder {
         let [name, value] = LOOPBACK;

@@ -37,15 +37,15 @@ impl Scenario for Kill {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let kills = options.count(17, 100);
         let per_point = self.per_point.unwrap_or(options.pick(2, 5));
-        let (referee, endpoint) = if self.real {
+        let (referee, address) = if self.real {
             let spark = SharedSpark::find()?;
-            (Referee::spark(&spark), spark.endpoint)
+            (Referee::spark(&spark), spark.address)
         } else {
             let stub = scene::stub().await?;
             (Referee::stub(&stub), stub.connection_string().to_owned())
         };
         let dialect = referee.dialect();
-        let libra = Libra::on(&endpoint).set("libra.scheduler.slots", self.slots);
+        let libra = Libra::on(&address).set("libra.scheduler.slots", self.slots);
         let libra = libra.prepare()?;
         let setup = Setup {
             seed: options.seed,

@@ -126,8 +126,8 @@ impl Scenario for LostServers {
         };
         let servers = (0..self.servers).map(|_| StubSpark::start(settings.clone()));
         let servers = try_join_all(servers).await?;
-        let endpoints: Vec<String> = servers.iter().map(StubSpark::connection_string).collect();
-        let cluster = Cluster::on(&endpoints.join(","))
+        let addresses: Vec<String> = servers.iter().map(StubSpark::connection_string).collect();
+        let cluster = Cluster::on(&addresses.join(","))
             .isolated(self.users)
             .nodes(3);
         let cluster = cluster.start().await?;

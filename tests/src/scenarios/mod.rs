@@ -5,7 +5,6 @@
 //!
 //! **Invariant:** only the report decides the verdict. A scenario that ends with an error does not pass.
 
-mod applications;
 mod balancer;
 pub mod batches;
 mod cancel;
@@ -13,6 +12,7 @@ mod cluster;
 mod commits;
 mod compare;
 mod connect;
+mod exclusive_servers;
 mod kill;
 mod lake;
 mod lost_servers;
@@ -40,13 +40,13 @@ use crate::report::Report;
 
 /// All scenarios. `--help` shows the first paragraph of each struct's comment.
 const SCENARIOS: &[Entry] = &[
-    entry::<applications::Applications>("applications"),
     entry::<batches::Batches>("batches"),
     entry::<cancel::Cancel>("cancel"),
     entry::<cluster::Cluster>("cluster"),
     entry::<commits::Commits>("commits"),
     entry::<compare::Compare>("compare"),
     entry::<connect::Connect>("connect"),
+    entry::<exclusive_servers::ExclusiveServers>("exclusive-servers"),
     entry::<kill::Kill>("kill"),
     entry::<lake::Lake>("lake"),
     entry::<lost_servers::LostServers>("lost-servers"),

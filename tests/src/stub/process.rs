@@ -68,7 +68,7 @@ impl StubProcess {
             .context("the stub says nothing")??
             .context("the stub ended at once")?;
         let ports: Value = serde_json::from_str(&line)?;
-        let spark = ports["spark"].as_str().context("no endpoint")?;
+        let spark = ports["spark"].as_str().context("no address")?;
         let port = ports["control_port"].as_u64().context("no control port")?;
         // Another client of this process may have installed it already.
         let _ = rustls::crypto::ring::default_provider().install_default();

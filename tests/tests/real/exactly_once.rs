@@ -17,7 +17,7 @@ const HUNDRED_MEGABYTES: &str = "SELECT id, repeat(sha2(cast(id AS string), 256)
 #[tokio::test]
 async fn real_killed_in_the_middle_of_a_statement_it_goes_on_and_spark_ran_it_once() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let mut libra = Libra::on(&spark.endpoint).start().await?;
+    let mut libra = Libra::on(&spark.address).start().await?;
     let (marker, next) = (Marker::new(), Marker::new());
     let submit = Submit::sql(marker.sleeping(10_000));
     let job = libra.api.submit("default", &submit).await?.job_id;
@@ -43,7 +43,7 @@ async fn real_killed_in_the_middle_of_a_statement_it_goes_on_and_spark_ran_it_on
 #[tokio::test]
 async fn real_killed_in_the_middle_of_a_result_its_bytes_are_those_of_a_calm_run() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let mut libra = Libra::on(&spark.endpoint).start().await?;
+    let mut libra = Libra::on(&spark.address).start().await?;
     let calm = libra
         .api
         .run("default", &Submit::sql(HUNDRED_MEGABYTES), TIME_LIMIT)

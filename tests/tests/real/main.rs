@@ -1,6 +1,5 @@
 //! Tests of coordinators as processes, on real Spark. `tests/run` installs and starts what they need.
 
-mod applications;
 mod batches;
 mod browser;
 mod catalog;
@@ -8,6 +7,7 @@ mod commits;
 mod compare;
 mod connect;
 mod exactly_once;
+mod exclusive_servers;
 mod failover;
 mod isolated;
 mod lake;

@@ -51,8 +51,8 @@ async fn check_setters_are_refused(api: &Api) -> Result<()> {
 
 #[tokio::test]
 async fn real_each_statement_runs_in_its_own_pool_whatever_the_session_sets() -> Result<()> {
-    let SharedSpark { endpoint, rest } = SharedSpark::find()?;
-    let libra = Libra::on(&endpoint).start().await?;
+    let SharedSpark { address, rest } = SharedSpark::find()?;
+    let libra = Libra::on(&address).start().await?;
     let api = &libra.api;
     check_setters_are_refused(api).await?;
     let markers = POOLS.map(|_| Marker::new());
@@ -95,7 +95,7 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
         .conf("spark.ui.liveUpdate.period", "0")
         .start()
         .await?;
-    let (rest, libra) = (spark.rest()?, Libra::on(&spark.endpoint()).start().await?);
+    let (rest, libra) = (spark.rest()?, Libra::on(&spark.address()).start().await?);
     let api = &libra.api;
     let put = async |pool: &str, weight: u32, min_share: u32| {
         let body = json!({"weight": weight, "minShare": min_share, "schedulingMode": "FAIR"});
@@ -126,7 +126,7 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
 /// Two users read the same view of a shared session at the same time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_each_user_sees_their_own_rows_through_one_view() -> Result<()> {
-    let libra = Libra::on(&SharedSpark::find()?.endpoint).start().await?;
+    let libra = Libra::on(&SharedSpark::find()?.address).start().await?;
     let view = "CREATE OR REPLACE TEMPORARY VIEW mine AS SELECT * FROM VALUES ('alice', 1), ('bob', 2), \
                 ('alice', 3) AS t(owner, number) WHERE owner = current_user()";
     let made = libra

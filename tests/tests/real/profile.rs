@@ -38,7 +38,7 @@ async fn explain(api: &Api, user: &str, query: String, rows: u64) -> Result<Prof
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_a_join_with_one_frequent_value_is_explained() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint).start().await?;
+    let libra = Libra::on(&spark.address).start().await?;
     let (api, shop) = (&libra.api, format!("shop_{}", Marker::new()));
     run(api, "ann", format!("CREATE SCHEMA {shop}")).await?;
     for table in ["orders", "visits"] {

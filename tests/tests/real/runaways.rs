@@ -38,7 +38,7 @@ async fn real_a_cancelled_join_lets_others_go_on() -> Result<()> {
         .with_shipped_task_settings();
     let spark = spark.start().await?;
     let rest = spark.rest()?;
-    let libra = Libra::on(&spark.endpoint()).start().await?;
+    let libra = Libra::on(&spark.address()).start().await?;
     let api = &libra.api;
 
     let anns = of("ann", Submit::sql(JOIN).pool(POOL));

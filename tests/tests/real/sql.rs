@@ -126,7 +126,7 @@ async fn check(url: &str, script: &str, expected: &[Value]) -> Result<()> {
 #[tokio::test]
 async fn a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let coordinator = Libra::on(&spark.endpoint).start().await?;
+    let coordinator = Libra::on(&spark.address).start().await?;
     let url = coordinator.api.base();
     let checks = cases().into_iter().map(|(script, expected)| async move {
         let checked = check(url, script, &expected).await;
@@ -141,7 +141,7 @@ async fn a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn values_for_markers_reach_spark_with_their_type() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let coordinator = Libra::on(&spark.endpoint).start().await?;
+    let coordinator = Libra::on(&spark.address).start().await?;
     let typed = |kind: &str, value: &str| json!({ "type": kind, "value": value });
     // Spark keeps the scale of a decimal, and makes its precision as small as the value allows.
     for (sql, parameters, row) in [
@@ -192,7 +192,7 @@ async fn values_for_markers_reach_spark_with_their_type() -> Result<()> {
 #[tokio::test]
 async fn libra_sql_draws_no_table_after_ddl() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let coordinator = Libra::on(&spark.endpoint).start().await?;
+    let coordinator = Libra::on(&spark.address).start().await?;
     let url = coordinator.api.base();
     // These two formats show rows while the statement still runs.
     for format in ["table", "csv"] {

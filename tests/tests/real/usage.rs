@@ -33,7 +33,7 @@ fn statement(n: usize, folder: &Path) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_the_core_time_of_two_users_is_what_spark_says() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint).start().await?;
+    let libra = Libra::on(&spark.address).start().await?;
     let pool = &format!("usage-{}", Marker::new());
     let terms = json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR"});
     let put = libra.api.request(Method::PUT, &format!("pools/{pool}"));

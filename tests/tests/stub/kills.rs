@@ -25,7 +25,7 @@ async fn long_real_kills_on_spark_lose_nothing_and_run_nothing_twice() -> Result
 async fn the_help_of_libra_chaos_describes_each_scenario() -> Result<()> {
     let help = run("--help").await.unwrap_err().to_string();
     for name in
-        "applications batches cancel cluster connect kill lost-servers prove writes".split(' ')
+        "batches cancel cluster connect exclusive-servers kill lost-servers prove writes".split(' ')
     {
         let line = help.lines().find(|line| line.trim().starts_with(name));
         assert!(line.is_some_and(|line| !line.contains("options")), "{help}");

@@ -80,10 +80,10 @@ async fn forward(me: &Me, state: &mut State, mut changes: Changes, handled: &Arc
     }
 }
 
-/// Stops the actors of pools without statements on this endpoint, because such a pool may have been deleted. An
+/// Stops the actors of pools without statements on this server, because such a pool may have been deleted. An
 /// actor starts again when its pool gets a statement.
 fn stop_unused_pools(me: &Me, state: &mut State) {
-    let demand = state.registry.demand(&state.endpoint);
+    let demand = state.registry.demand(&state.server);
     let in_use = |name: &String| demand.pools.iter().any(|pool| pool.name == *name);
     let idle: Vec<String> = state
         .pools
@@ -115,7 +115,7 @@ async fn start_round(me: &Me, state: &mut State) {
         return;
     }
     state.has_changed = false;
-    let demand = state.registry.demand(&state.endpoint);
+    let demand = state.registry.demand(&state.server);
     let Some(mut round) = Round::of(demand) else {
         return;
     };
@@ -245,7 +245,7 @@ async fn ensure(me: &Me, state: &mut State, pool: &str) {
     }
     let arguments = pool::Arguments {
         queue_id: QueueId {
-            endpoint: state.endpoint.clone(),
+            server: state.server.clone(),
             pool: pool.to_owned(),
         },
         registry: Arc::clone(&state.registry),
@@ -289,9 +289,9 @@ fn restart(
     let Some(wait) = restart else {
         return Err(format!("the actor of pool {pool} keeps crashing: {error}").into());
     };
-    let endpoint = &state.endpoint;
+    let server = &state.server;
     tracing::error!(
-        endpoint,
+        server,
         pool,
         error,
         ?wait,

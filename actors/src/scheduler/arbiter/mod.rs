@@ -1,4 +1,4 @@
-//! The arbiter of one endpoint. It is the only actor that assigns the endpoint's slots.
+//! The arbiter of one server. It is the only actor that assigns the server's slots.
 //!
 //! After a change in the registry, the arbiter reads the number of free slots and requests candidates from the
 //! pool actors, which are its children. It selects statements by the rules of [`crate::fair`], and commits the
@@ -30,7 +30,7 @@ pub use round::{Assignments, Round};
 pub(crate) struct Arbiter;
 
 pub(crate) struct Arguments {
-    pub(crate) endpoint: String,
+    pub(crate) server: String,
     pub(crate) leader: LeaderHandle,
     pub(crate) policy: RestartPolicy,
 }
@@ -74,10 +74,10 @@ impl Actor for Arbiter {
 
 #[derive(Debug)]
 pub(crate) enum Message {
-    /// Changes of the registry that may concern this endpoint. [`Handled`] is dropped when all actors that get
+    /// Changes of the registry that may concern this server. [`Handled`] is dropped when all actors that get
     /// the changes have handled them.
     Changed(Changes, Arc<Handled>),
-    /// Some changes were missed, so all pools of this endpoint must read their statements again.
+    /// Some changes were missed, so all pools of this server must read their statements again.
     Reread(Arc<Handled>),
     /// Check whether a slot can be assigned.
     Check,
@@ -99,7 +99,7 @@ pub(crate) enum Message {
 /// The ids of the statements and sessions that have changed in the registry.
 #[derive(Debug)]
 pub(crate) struct Changes {
-    /// Statements of this endpoint, by pool.
+    /// Statements of this server, by pool.
     pub(crate) jobs: BTreeMap<String, Vec<JobId>>,
     /// Statements that the registry no longer has. Their pool is unknown.
     pub(crate) forgotten: Vec<JobId>,
@@ -120,7 +120,7 @@ impl Changes {
 }
 
 pub(crate) struct State {
-    endpoint: String,
+    server: String,
     leader: LeaderHandle,
     registry: Arc<dyn RegistryPort>,
     pools: Children<String, ActorRef<pool::Message>>,
@@ -151,7 +151,7 @@ enum Phase {
 impl State {
     fn new(arguments: Arguments) -> Self {
         Self {
-            endpoint: arguments.endpoint,
+            server: arguments.server,
             registry: Arc::clone(arguments.leader.registry()),
             leader: arguments.leader,
             pools: Children::new(arguments.policy),

@@ -1,4 +1,4 @@
-//! The actor of one pool on one endpoint. It keeps the pool's queue in order. When the arbiter asks, it returns
+//! The actor of one pool on one server. It keeps the pool's queue in order. When the arbiter asks, it returns
 //! the statements that it would start next.
 //!
 //! Messages contain only ids of statements. The actor reads the statements themselves from the registry. After a

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::types::{EndpointDemand, JobId, PoolDemand, PoolShare, free_for_pool};
+use libra_proto::types::{JobId, PoolDemand, PoolShare, ServerDemand, free_for_pool};
 
 use crate::fair::allocate::assignments;
 use crate::fair::model::{Candidate, Contender};
@@ -13,7 +13,7 @@ use crate::fair::model::{Candidate, Contender};
 /// The state of one scheduling round.
 #[derive(Debug)]
 pub struct Round {
-    demand: EndpointDemand,
+    demand: ServerDemand,
     /// The pools that were asked for candidates and have not answered yet.
     awaited: BTreeSet<String>,
     offers: BTreeMap<String, Vec<Candidate>>,
@@ -29,8 +29,8 @@ pub struct Assignments {
 }
 
 impl Round {
-    /// Starts a round with the current `demand` of an endpoint; `None` if no slot can be assigned.
-    pub fn of(demand: EndpointDemand) -> Option<Self> {
+    /// Starts a round with the current `demand` of a server; `None` if no slot can be assigned.
+    pub fn of(demand: ServerDemand) -> Option<Self> {
         let round = Self {
             demand,
             awaited: BTreeSet::new(),

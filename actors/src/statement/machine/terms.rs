@@ -126,7 +126,7 @@ pub enum Failure {
     Disconnected,
     /// Spark's buffer no longer contains the next responses.
     PositionLost,
-    /// The endpoint refuses connections.
+    /// The server refuses connections.
     Refused,
     /// The connection was reset, or there was no answer in time.
     Unreachable(String),

@@ -1,7 +1,7 @@
 //! Output of `libra admin nodes show`: a node's report about itself.
 
 use chrono::{DateTime, Utc};
-use libra_proto::admin::{DiagnoseResponse, EndpointDiagnosis, SettingDiagnosis};
+use libra_proto::admin::{DiagnoseResponse, ServerDiagnosis, SettingDiagnosis};
 
 use crate::output::{Cell, Fields, Page, Printable, Tone, age, bytes, json_name, state};
 
@@ -9,10 +9,7 @@ impl Printable for DiagnoseResponse {
     fn page(&self, now: DateTime<Utc>) -> Page {
         Page::default()
             .facts(facts(self, now))
-            .grid(
-                "no Spark endpoints",
-                self.endpoints.iter().map(endpoint_row),
-            )
+            .grid("no Spark servers", self.servers.iter().map(server_row))
             .grid("no settings", self.settings.iter().map(setting_row))
     }
 }
@@ -80,17 +77,17 @@ fn facts(node: &DiagnoseResponse, now: DateTime<Utc>) -> Fields {
     facts
 }
 
-fn endpoint_row(endpoint: &EndpointDiagnosis) -> Fields {
+fn server_row(server: &ServerDiagnosis) -> Fields {
     vec![
-        ("SPARK", Cell::key(&endpoint.name)),
-        ("REACHED", state(endpoint.reachable())),
-        ("VERSION", Cell::text(endpoint.spark_versions.join(", "))),
+        ("SPARK", Cell::key(&server.name)),
+        ("REACHED", state(server.reachable())),
+        ("VERSION", Cell::text(server.spark_versions.join(", "))),
         (
             "POOL PLUGIN",
-            Cell::key(json_name(endpoint.pool_interceptor())),
+            Cell::key(json_name(server.pool_interceptor())),
         ),
-        ("SESSIONS", Cell::number(endpoint.sessions)),
-        ("RUNNING", Cell::number(endpoint.running)),
+        ("SESSIONS", Cell::number(server.sessions)),
+        ("RUNNING", Cell::number(server.running)),
     ]
 }
 

@@ -288,7 +288,7 @@ impl EventView {
                 let (session, user) = (&it.session_id, &it.user);
                 format!(
                     "session {session} of {user} on node {}, {}",
-                    it.owner_node, it.endpoint
+                    it.owner_node, it.server
                 )
             }
             Kind::SessionOpened(it) => {
@@ -381,16 +381,16 @@ impl EventView {
                 self.pool = Some(it.name.clone());
                 format!("pool {} was removed", it.name)
             }
-            Kind::EndpointChanged(it) => {
+            Kind::ServerChanged(it) => {
                 let how = if it.made { "added" } else { "changed" };
                 let slots = match it.slots {
                     0 => String::new(),
                     slots => format!(", {slots} slots"),
                 };
                 let drained = if it.draining { ", drained" } else { "" };
-                format!("endpoint {} {how}{slots}{drained}", it.name)
+                format!("server {} {how}{slots}{drained}", it.name)
             }
-            Kind::EndpointRemoved(it) => format!("endpoint {} was removed", it.name),
+            Kind::ServerRemoved(it) => format!("server {} was removed", it.name),
             Kind::ServerGroupChanged(it) => match it.server.as_str() {
                 "" => format!("server group {} was {}: {}", it.name, it.action, it.reason),
                 server => format!(

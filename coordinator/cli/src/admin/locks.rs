@@ -18,7 +18,7 @@ pub(super) enum LocksCommand {
     ///
     /// A server that starts again at the same address frees them by itself.
     Release {
-        /// An endpoint or a batch, as `locks list` shows it.
+        /// A server or a batch, as `locks list` shows it.
         owner: String,
         #[command(flatten)]
         sure: SureArguments,

@@ -186,7 +186,7 @@ enum AdminCommand {
     /// Checks every node of a running cluster, and explains each problem and what to do about it.
     ///
     /// It checks nodes, quorum, leader, replication lag, leases, disk space and sync times, clocks,
-    /// versions, Spark endpoints, server groups, the plug-in, the promises and locks of tables, differing
+    /// versions, Spark servers, server groups, the plug-in, the promises and locks of tables, differing
     /// settings, and limits that are nearly reached or can be avoided.
     ///
     /// Exit codes: 0 no problems, 1 problems found, 2 the check failed.

@@ -43,7 +43,7 @@ pub(super) struct SnapshotArguments {
 pub(super) enum NodesCommand {
     /// Lists the nodes with their role, state and load.
     List(WatchArguments),
-    /// Shows details of one node: build, disk, clock, Spark endpoints, settings, lease.
+    /// Shows details of one node: build, disk, clock, Spark servers, settings, lease.
     Show {
         /// The node's id [default: the contacted node].
         #[arg(value_name = "NODE", default_value = "0", hide_default_value = true)]

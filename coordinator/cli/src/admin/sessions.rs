@@ -60,8 +60,8 @@ pub(super) struct ListArguments {
     /// Only sessions of this user.
     #[arg(long)]
     user: Option<String>,
-    /// Only sessions on this Spark endpoint, such as sc://host:15002.
-    #[arg(long, value_name = "ENDPOINT")]
+    /// Only sessions on this Spark server, such as sc://host:15002.
+    #[arg(long, value_name = "SERVER")]
     spark: Option<String>,
     /// Shows at most this many; 0 = all.
     #[arg(long, value_name = "NUMBER", default_value = "100")]
@@ -140,7 +140,7 @@ async fn list(
         states: arguments.state.iter().map(|it| (*it).into()).collect(),
         owner_node: arguments.node.unwrap_or_default(),
         user: arguments.user.clone().unwrap_or_default(),
-        endpoint: arguments.spark.clone().unwrap_or_default(),
+        server: arguments.spark.clone().unwrap_or_default(),
         limit: 0,
         after: String::new(),
     };
@@ -264,10 +264,10 @@ impl Printable for RebalanceSessionsResponse {
 impl Printable for ListSessionsResponse {
     fn page(&self, now: DateTime<Utc>) -> Page {
         let row = |session: &Session| {
-            let endpoint = if session.parked {
+            let server = if session.parked {
                 "parked"
             } else {
-                &session.endpoint
+                &session.server
             };
             let active = age(session.last_activity_ms, now);
             vec![
@@ -281,7 +281,7 @@ impl Printable for ListSessionsResponse {
                 ("ACTIVE AGO", Cell::number(active)),
                 ("USER", Cell::text(&session.user).optional()),
                 ("SERVERGROUP", Cell::text(&session.server_group).optional()),
-                ("ENDPOINT", Cell::text(endpoint).optional()),
+                ("SERVER", Cell::text(server).optional()),
             ]
         };
         let page = Page::default().grid("no sessions", self.sessions.iter().map(row));
@@ -325,7 +325,7 @@ fn facts(session: &Session, now: DateTime<Utc>) -> Vec<(String, Cell)> {
         ("mode", Cell::text(&session.mode)),
         ("user", Cell::text(&session.user)),
         ("owner", Cell::text(owner)),
-        ("endpoint", Cell::text(&session.endpoint)),
+        ("server", Cell::text(&session.server)),
         ("statements", Cell::text(statements)),
         ("created", ago(session.created_at_ms)),
         ("active", ago(session.last_activity_ms)),
@@ -347,7 +347,7 @@ fn facts(session: &Session, now: DateTime<Utc>) -> Vec<(String, Cell)> {
         "user",
         "ownerNode",
         "epoch",
-        "endpoint",
+        "server",
         "running",
         "queued",
         "total",

@@ -110,7 +110,7 @@ fn words(camel_case: &str) -> String {
     words
 }
 
-/// A coloured cell for the state of a node, session, statement, pool or Spark endpoint.
+/// A coloured cell for the state of a node, session, statement, pool or Spark server.
 pub(crate) fn state(state: impl Serialize) -> Cell {
     let state = json_name(state);
     let tone = match state.as_str() {

@@ -22,7 +22,7 @@ pub const REDACTION_KEY: &str = "spark.redaction.regex";
 #[derive(Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "spark")]
 pub struct Spark {
-    /// Spark Connect endpoints, for the first start; later changes: `libra admin servers`.
+    /// Spark Connect servers, for the first start; later changes: `libra admin servers`.
     ///
     /// Never empty.
     #[key(default = r#"["sc://127.0.0.1:15002"]"#, list = remotes)]

@@ -35,7 +35,7 @@ pub struct Session {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.scheduler")]
 pub struct Scheduler {
-    /// Maximum number of statements that run at once on one Spark endpoint.
+    /// Maximum number of statements that run at once on one Spark server.
     #[key(default = "10", one = |v| whole(v, 1, 100_000))]
     pub slots: u32,
     /// Maximum number of queued statements in one pool; more are refused with 429.

@@ -47,7 +47,7 @@ pub enum Check {
     Clocks,
     /// All nodes run the same version.
     Versions,
-    /// All nodes reach all Spark Connect endpoints, and these reach their metastore.
+    /// All nodes reach all Spark Connect servers, and these reach their metastore.
     Spark,
     /// The servers of all server groups can start, take sessions from each other, and end.
     Servers,

@@ -2,31 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use libra_proto::admin::{EndpointDiagnosis, KeptSlot, PluginState, Reachable, TaskReaper};
+use libra_proto::admin::{KeptSlot, PluginState, Reachable, ServerDiagnosis, TaskReaper};
 
 use super::{Check, Facts, Findings, Severity, listed};
 
 /// A Spark server needs help if it still computes a statement this many ms after the statement has ended.
 const KEPT_TOO_LONG_MS: u64 = 60_000;
 
-/// What each node reports about one Spark endpoint, by node id.
-type EndpointByNode<'a> = BTreeMap<u64, &'a EndpointDiagnosis>;
+/// What each node reports about one Spark server, by node id.
+type ServerByNode<'a> = BTreeMap<u64, &'a ServerDiagnosis>;
 
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
-    let mut endpoints: BTreeMap<&str, EndpointByNode<'_>> = BTreeMap::new();
+    let mut servers: BTreeMap<&str, ServerByNode<'_>> = BTreeMap::new();
     let mut answered = BTreeSet::new();
     for (node, diagnosis) in facts.diagnosed() {
         answered.insert(node.id());
-        for endpoint in &diagnosis.endpoints {
-            let by_node = endpoints.entry(endpoint.name.as_str()).or_default();
-            by_node.insert(node.id(), endpoint);
+        for server in &diagnosis.servers {
+            let by_node = servers.entry(server.name.as_str()).or_default();
+            by_node.insert(node.id(), server);
         }
     }
     let mut configured = facts.diagnosed().map(|(_, it)| &it.metastore);
-    catalogs(&endpoints, configured.find(|it| !it.is_empty()), findings);
+    catalogs(&servers, configured.find(|it| !it.is_empty()), findings);
     kept_slots(&facts.cluster.kept_slots, findings);
-    memory(&endpoints, facts, findings);
-    for (name, by_node) in &endpoints {
+    memory(&servers, facts, findings);
+    for (name, by_node) in &servers {
         reachability(name, by_node, findings);
         versions(name, by_node, findings);
         plugin(name, by_node, findings);
@@ -42,7 +42,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Warning,
                 None,
                 format!(
-                    "{name} is not among the endpoints of node {}",
+                    "{name} is not among the servers of node {}",
                     listed(without)
                 ),
                 "give all nodes the same spark.remote: sessions on it cannot move there",
@@ -51,18 +51,18 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-/// Checks whether sessions see the same tables on all endpoints and in the applications that Libra launches.
-/// `configured` is the metastore of these applications.
+/// Checks whether sessions see the same tables on all fixed servers and on those that Libra launches.
+/// `configured` is the metastore of the launched servers.
 fn catalogs(
-    endpoints: &BTreeMap<&str, EndpointByNode<'_>>,
+    servers: &BTreeMap<&str, ServerByNode<'_>>,
     configured: Option<&String>,
     findings: &mut Findings,
 ) {
-    let metastore_of = |by_node: &EndpointByNode<'_>| {
+    let metastore_of = |by_node: &ServerByNode<'_>| {
         let mut known = by_node.values().filter_map(|it| it.metastore.clone());
         known.next()
     };
-    let known = endpoints.iter();
+    let known = servers.iter();
     let known = known.filter_map(|(name, by_node)| Some((*name, metastore_of(by_node)?)));
     let configured = configured.map(|it| ("spark.catalog", it.clone()));
     let known: Vec<(&str, String)> = known.chain(configured).collect();
@@ -91,11 +91,11 @@ fn catalogs(
 
 /// Reports the statements that Spark still computes although they have ended.
 fn kept_slots(kept: &[KeptSlot], findings: &mut Findings) {
-    let mut by_endpoint: BTreeMap<&str, Vec<&KeptSlot>> = BTreeMap::new();
+    let mut by_server: BTreeMap<&str, Vec<&KeptSlot>> = BTreeMap::new();
     for slot in kept {
-        by_endpoint.entry(&slot.endpoint).or_default().push(slot);
+        by_server.entry(&slot.server).or_default().push(slot);
     }
-    for (endpoint, slots) in by_endpoint {
+    for (server, slots) in by_server {
         let longest_ms = slots.iter().map(|slot| slot.kept_ms).max();
         let longest_ms = longest_ms.unwrap_or_default();
         let (severity, next) = if longest_ms > KEPT_TOO_LONG_MS {
@@ -111,7 +111,7 @@ fn kept_slots(kept: &[KeptSlot], findings: &mut Findings) {
             )
         };
         let what = format!(
-            "Spark at {endpoint} still computes {}, though already ended, the longest for {} s: their slots stay taken",
+            "Spark at {server} still computes {}, though already ended, the longest for {} s: their slots stay taken",
             listed(slots.iter().map(|slot| &slot.job_id)),
             longest_ms / 1_000
         );
@@ -120,7 +120,7 @@ fn kept_slots(kept: &[KeptSlot], findings: &mut Findings) {
 }
 
 /// Checks whether a cancelled statement can go on computing on the Spark server `name`.
-fn task_reaper(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+fn task_reaper(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     let reapers: BTreeSet<TaskReaper> = by_node.values().map(|it| it.task_reaper()).collect();
     if reapers.contains(&TaskReaper::Off) {
         findings.add(
@@ -143,7 +143,7 @@ fn task_reaper(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings
     }
 }
 
-fn reachability(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+fn reachability(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     let mut defects: BTreeMap<(&str, &str), Vec<u64>> = BTreeMap::new();
     for (node, it) in by_node.iter().filter(|(_, it)| !it.problem.is_empty()) {
         let defect = (it.problem.as_str(), it.cure.as_str());
@@ -182,12 +182,12 @@ fn reachability(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Finding
                 "node {} cannot reach {name}, but other nodes can",
                 listed(unreachable_from)
             ),
-            format!("{next}. Until then these nodes get no sessions of this endpoint"),
+            format!("{next}. Until then these nodes get no sessions of this server"),
         );
     }
 }
 
-fn versions(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+fn versions(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     let versions = by_node.values().flat_map(|it| &it.spark_versions);
     let versions: BTreeSet<&String> = versions.collect();
     if versions.len() > 1 {
@@ -206,9 +206,9 @@ fn versions(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
 }
 
 /// Reports the fixed servers and the server groups that forget which statements they have run.
-fn memory(endpoints: &BTreeMap<&str, EndpointByNode<'_>>, facts: &Facts, findings: &mut Findings) {
-    let forgets = |it: &&EndpointDiagnosis| it.remembers_operations == Some(false);
-    let fixed = endpoints
+fn memory(servers: &BTreeMap<&str, ServerByNode<'_>>, facts: &Facts, findings: &mut Findings) {
+    let forgets = |it: &&ServerDiagnosis| it.remembers_operations == Some(false);
+    let fixed = servers
         .values()
         .filter_map(|it| it.values().copied().find(forgets));
     let groups = facts
@@ -232,7 +232,7 @@ fn memory(endpoints: &BTreeMap<&str, EndpointByNode<'_>>, facts: &Facts, finding
 }
 
 /// Checks whether concurrent users of the Spark server `name` can lose or miss each other's writes.
-fn safeguards(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+fn safeguards(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     if by_node.values().any(|it| it.reads_stale_files) {
         findings.add(
             Check::Plugin,
@@ -259,7 +259,7 @@ fn safeguards(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings)
 }
 
 /// Checks whether users can avoid the rights on tables by calling the Spark server `name` directly.
-fn token(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+fn token(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     if by_node.values().any(|it| it.lacks_token) {
         findings.add(
             Check::Spark,
@@ -273,7 +273,7 @@ fn token(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
 }
 
 /// Checks whether pools have a read limit that has no effect on the Spark server `name`. The limit needs the plug-in.
-fn read_limits(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+fn read_limits(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     let pools = by_node.values().flat_map(|it| &it.pools_without_read_limit);
     let pools: BTreeSet<&String> = pools.collect();
     if !pools.is_empty() {
@@ -290,7 +290,7 @@ fn read_limits(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings
     }
 }
 
-fn plugin(name: &str, by_node: &EndpointByNode<'_>, findings: &mut Findings) {
+fn plugin(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
     let states: BTreeSet<PluginState> = by_node.values().map(|it| it.pool_interceptor()).collect();
     if states.contains(&PluginState::Missing) {
         findings.add(

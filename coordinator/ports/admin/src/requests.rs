@@ -146,7 +146,7 @@ impl AdminService {
             states: enum_values::<SessionState>("states", &request.states, "a session state")?,
             owner: node_opt(request.owner_node),
             user: text_opt(request.user),
-            endpoint: text_opt(request.endpoint),
+            server: text_opt(request.server),
         };
         let listing = self
             .services

@@ -37,7 +37,7 @@ pub(super) fn session(snapshot: SessionSnapshot) -> Session {
         error: record.error.as_ref().map(error),
         session_id: record.session_id,
         user: record.user,
-        endpoint: record.endpoint,
+        server: record.server,
         spark_session_id: record.spark_session_id,
         close_reason: record.close_reason,
     }
@@ -93,7 +93,7 @@ pub(super) fn statement(services: &Services, snapshot: &StatementSnapshot) -> St
             0 => snapshot.owner.0,
             ended => ended,
         },
-        endpoint: record.endpoint.clone(),
+        server: record.server.clone(),
         operation_id: record.operation_id.clone(),
         spark_session_id: record.spark_session_id.clone(),
         submitted_at_ms: record.submitted_at_ms,

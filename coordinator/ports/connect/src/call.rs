@@ -277,8 +277,8 @@ impl Connect {
                 let (ids, new) = (&call.ids, NewClientSession::default());
                 let upstream = self.upstreams.find(&call.caller, call.method, ids, new);
                 call.upstream = upstream.await?;
-                let endpoints = &self.services.core.options().endpoints;
-                let refuses = endpoints.refuses_connections(lost.client.endpoint().name());
+                let servers = &self.services.core.options().servers;
+                let refuses = servers.refuses_connections(lost.client.address().name());
                 if !refuses || !Arc::ptr_eq(&call.upstream, &lost) {
                     break;
                 }

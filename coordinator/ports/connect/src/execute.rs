@@ -88,7 +88,7 @@ impl Connect {
                 let early_end = pending().boxed();
                 Ok(WatchedBody::response(response, analysis, early_end, None))
             }
-            Kind::ResourceProfile if self.services.core.config().limits_applications() => {
+            Kind::ResourceProfile if self.services.core.config().limits_exclusive_servers() => {
                 let allowed =
                     "none, because spark.launch.limits holds for all executors of a session";
                 Err(ServiceError::invalid("resource profile", "of a DataFrame", allowed).into())
@@ -150,10 +150,10 @@ impl Connect {
     /// statement were stored now, the next server could not know that it has never run.
     async fn check_server(&self, call: &Call, operation: &ClientOperation) -> Result<(), Status> {
         let (upstream, id) = (&call.upstream, &operation.operation_id);
-        let endpoints = &self.services.core.options().endpoints;
+        let servers = &self.services.core.options().servers;
         // A query can run again, so it need not wait for an answer from a server that seems to be there.
         let is_worth_asking = !operation.forwarded.only_reads
-            || endpoints.refuses_connections(upstream.client.endpoint().name());
+            || servers.refuses_connections(upstream.client.address().name());
         if !upstream.keeps_state || !is_worth_asking || upstream.statement(id).is_some() {
             return Ok(());
         }

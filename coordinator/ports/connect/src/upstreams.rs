@@ -171,8 +171,8 @@ impl Upstreams {
             upstream
         };
         if method.opens_sessions() {
-            let endpoint = upstream.client.endpoint().name();
-            self.services.servers.refuse_if_dead(endpoint)?;
+            let server = upstream.client.address().name();
+            self.services.servers.refuse_if_dead(server)?;
         }
         Ok(upstream)
     }
@@ -190,13 +190,13 @@ impl Upstreams {
             .client_operation(id, ids.operation_id.as_deref()?)?;
         let incarnation = statement.left_behind_in.as_deref()?;
         // The server may be stopped once the operation has ended, and clients repeat a release that fails.
-        let endpoints = &self.services.core.options().endpoints;
-        let has_server = matches!(endpoints.of_session(&statement.endpoint), Ok(Some(_)));
+        let servers = &self.services.core.options().servers;
+        let has_server = matches!(servers.of_session(&statement.server), Ok(Some(_)));
         if (method == Method::ReleaseExecute || !has_server) && statement.state().has_ended() {
             return None;
         }
         Some(SessionRecord {
-            endpoint: statement.endpoint.clone(),
+            server: statement.server.clone(),
             incarnation: Some(incarnation.clone()),
             ..self.services.sessions.client_session(id)?
         })
@@ -218,10 +218,10 @@ impl Upstreams {
             }
         };
         let incarnation = record.incarnation.clone().ok_or_else(changed)?;
-        let endpoints = &self.services.core.options().endpoints;
-        let endpoint = endpoints.of_session(&record.endpoint);
-        let endpoint = endpoint.ok().flatten().ok_or_else(changed)?;
-        let client = Client::new(&endpoint, self.options);
+        let servers = &self.services.core.options().servers;
+        let address = servers.of_session(&record.server);
+        let address = address.ok().flatten().ok_or_else(changed)?;
+        let client = Client::new(&address, self.options);
         let client = client.map_err(|error| Status::unavailable(error.to_string()))?;
         let known = record.client.as_ref();
         let known = known.map(|client| client.server_side_session_id.clone());

@@ -51,7 +51,7 @@ pub(super) struct Call {
     connection: Uuid,
     has_cookie: bool,
     pub(super) peer: Peer,
-    /// The id of another session, if the client wants to share the Spark application of that session.
+    /// The id of another session, if the client wants to share the Spark server of that session.
     host: Option<SessionId>,
 }
 

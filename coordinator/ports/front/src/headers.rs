@@ -9,7 +9,7 @@ use libra_service::{Caller, ErrorCode, ServiceError, name_and_password};
 
 /// Selects the pool in which the client's statements run.
 pub const POOL: &str = "x-libra-pool";
-/// Selects another session, whose Spark application the client's session shares.
+/// Selects another session, whose Spark server the client's session shares.
 pub const SESSION: &str = "x-libra-session";
 /// Names the user for whom a proxy or an administrator acts.
 pub const USER: &str = "x-libra-user";

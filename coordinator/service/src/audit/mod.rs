@@ -329,8 +329,8 @@ pub fn describe_change(kind: &Kind) -> Option<(&'static str, Value)> {
         Kind::BatchEnded(it) => of("batch-ended", it),
         Kind::PoolChanged(it) => of("pool-changed", it),
         Kind::PoolRemoved(it) => of("pool-removed", it),
-        Kind::EndpointChanged(it) => of("endpoint-changed", it),
-        Kind::EndpointRemoved(it) => of("endpoint-removed", it),
+        Kind::ServerChanged(it) => of("server-changed", it),
+        Kind::ServerRemoved(it) => of("server-removed", it),
         // An exclusive server starts and ends with its session, which has lines of its own.
         Kind::ServerGroupChanged(it) if !matches!(it.action.as_str(), "started" | "ended") => {
             of("server-group-changed", it)

@@ -215,10 +215,10 @@ impl RightsService {
 
     /// Clients for the shared Spark servers that run statements now.
     pub(crate) fn working_servers(&self) -> Vec<Client> {
-        let endpoints = &self.core.options.endpoints;
-        let names = endpoints.names().into_iter();
-        let up = names.filter(|name| endpoints.is_up(name) == Some(true));
-        let found = up.filter_map(|name| endpoints.find(&name).ok());
+        let servers = &self.core.options.servers;
+        let names = servers.names().into_iter();
+        let up = names.filter(|name| servers.is_up(name) == Some(true));
+        let found = up.filter_map(|name| servers.find(&name).ok());
         let clients = found.filter_map(|it| Client::new(&it, ClientOptions::default()).ok());
         clients.collect()
     }

@@ -151,7 +151,7 @@ fn runs_in_pod(launch: &Launch) -> bool {
 /// Returns all Spark settings of a program. `own` are those of the request that count.
 fn conf(config: &Config, launch: &Launch, program: &BatchProgram, own: &Conf) -> Conf {
     let mut conf = config.spark.catalog.conf();
-    conf.extend(launch.conf_of_application(&config.spark.conf, own));
+    conf.extend(launch.conf_of_driver(&config.spark.conf, own));
     launch.apply_limits(&mut conf);
     match launch.manager() {
         Some(Manager::Standalone | Manager::LocalCluster) => launch.limit_cores(&mut conf),

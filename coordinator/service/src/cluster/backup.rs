@@ -199,7 +199,7 @@ fn entity_of(entry: ReadHistoryResponse) -> Result<Entity, HistoryError> {
     }
 }
 
-/// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, endpoints and the
+/// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, servers and the
 /// stored answers to recent requests are left out, because they belong to this cluster only. The state of Spark
 /// sessions is left out, because it can contain secrets, and a restored session begins with a new Spark session.
 /// Uploaded files are left out, because their contents are not in the registry.

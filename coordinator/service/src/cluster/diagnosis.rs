@@ -10,8 +10,8 @@ use crate::clock::{millis, now_ms};
 use libra_actors::session::Plugin;
 use libra_config::{Address, Config, DeployMode, Key};
 use libra_proto::admin::{
-    Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis, FsyncDiagnosis,
-    LeaseDiagnosis, PluginState, RaftDiagnosis, Reachable, SettingDiagnosis, TaskReaper,
+    Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, FsyncDiagnosis, LeaseDiagnosis,
+    PluginState, RaftDiagnosis, Reachable, ServerDiagnosis, SettingDiagnosis, TaskReaper,
 };
 use libra_raft::registry::{FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
@@ -45,7 +45,7 @@ impl ClusterService {
             disk: Some(self.disk(&status)),
             fsync: Some(self.fsync(&status)),
             lease: Some(self.lease()),
-            endpoints: self.diagnosed_endpoints(),
+            servers: self.diagnosed_servers(),
             settings: self.compared_settings(),
             settings_version: self.core.view(version),
             avoidable_limits: self.pools.avoidable_limits(),
@@ -99,7 +99,7 @@ impl ClusterService {
                 is_here && own_ports.contains(&it.port())
             })
         };
-        let mut readers = self.core.options.endpoints.names();
+        let mut readers = self.core.options.servers.names();
         readers.retain(is_reader);
         let launch = &self.own_config().spark.launch;
         let has_launched = self.core.view(|it| it.launched_servers().next().is_some());
@@ -142,7 +142,7 @@ impl ClusterService {
         }
     }
 
-    fn diagnosed_endpoints(&self) -> Vec<EndpointDiagnosis> {
+    fn diagnosed_servers(&self) -> Vec<ServerDiagnosis> {
         let options = &self.core.options;
         let diagnose = |name: String| {
             let plugin = options.process.plugins.of(&name);
@@ -158,13 +158,13 @@ impl ClusterService {
             } else {
                 Vec::new()
             };
-            let defect = options.endpoints.defect(&name);
-            let reachable = match options.endpoints.is_up(&name) {
+            let defect = options.servers.defect(&name);
+            let reachable = match options.servers.is_up(&name) {
                 Some(true) => Reachable::Yes,
                 Some(false) => Reachable::No,
                 None => Reachable::Unknown,
             };
-            EndpointDiagnosis {
+            ServerDiagnosis {
                 cure: defect.as_ref().map_or("", |it| it.cure).to_owned(),
                 problem: defect.map(|it| it.problem).unwrap_or_default(),
                 pools_without_read_limit,
@@ -184,7 +184,7 @@ impl ClusterService {
             }
         };
         // Libra itself gives launched servers their plug-in and their settings.
-        let (fixed, names) = (options.endpoints.fixed(), options.endpoints.names());
+        let (fixed, names) = (options.servers.fixed(), options.servers.names());
         names
             .into_iter()
             .filter(|it| fixed.contains(it))
@@ -192,14 +192,14 @@ impl ClusterService {
             .collect()
     }
 
-    /// Whether users on other machines might bypass the rights on tables by calling this endpoint directly.
+    /// Whether users on other machines might bypass the rights on tables by calling this server directly.
     fn lacks_token(&self, name: &str) -> bool {
         let address = name.strip_prefix("sc://");
         let address = address.and_then(|it| it.parse::<Address>().ok());
-        let endpoint = self.core.options.endpoints.find(name);
+        let server = self.core.options.servers.find(name);
         self.rights.rights_are_on()
             && address.is_some_and(|it| !it.is_loopback())
-            && endpoint.is_ok_and(|it| !it.has_token())
+            && server.is_ok_and(|it| !it.has_token())
     }
 
     /// Compares the settings that are in force in the cluster with those in this node's configuration file.
@@ -290,21 +290,21 @@ fn pools_with_read_limit(registry: &Registry) -> Vec<String> {
     limited.map(|pool| pool.name.clone()).collect()
 }
 
-/// Returns what the registry knows about an endpoint. The other fields stay empty.
-fn registry_facts(registry: &Registry, name: &str) -> EndpointDiagnosis {
+/// Returns what the registry knows about a server. The other fields stay empty.
+fn registry_facts(registry: &Registry, name: &str) -> ServerDiagnosis {
     let live: Vec<_> = registry.live_sessions_at(name).collect();
     let incarnations = live
         .iter()
         .filter_map(|session| session.incarnation.as_ref());
     let versions: BTreeSet<&String> = incarnations.clone().map(|i| &i.spark_version).collect();
     let newest = incarnations.max_by_key(|incarnation| incarnation.opened_at_ms);
-    EndpointDiagnosis {
+    ServerDiagnosis {
         name: name.to_owned(),
         spark_versions: versions.into_iter().cloned().collect(),
         sessions: live.len() as u64,
         running: registry.demand(name).taken.into(),
         remembers_operations: newest.map(|incarnation| incarnation.remembers_operations),
-        ..EndpointDiagnosis::default()
+        ..ServerDiagnosis::default()
     }
 }
 

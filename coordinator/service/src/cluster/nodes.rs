@@ -30,7 +30,7 @@ pub trait NodeWatch: Debug + Send + Sync + 'static {
     /// State of this node's own lease; `None` until the node's actors run.
     fn lease(&self) -> Option<LeaseView>;
 
-    /// Returns the Spark endpoints that some node cannot reach, according to the nodes' own reports.
+    /// Returns the Spark servers that some node cannot reach, according to the nodes' own reports.
     fn unreachable(&self) -> Vec<Unreachable>;
 }
 
@@ -40,7 +40,7 @@ struct Observation {
     liveness: Liveness,
     /// Time since this node last heard from the other node; `None` = never.
     heard_ago: Option<Duration>,
-    /// Spark endpoints that the node cannot reach, as far as the leader knows.
+    /// Spark servers that the node cannot reach, as far as the leader knows.
     unreachable: BTreeSet<String>,
 }
 
@@ -188,7 +188,7 @@ impl ClusterService {
             };
             node.heard_ms_ago = heard_ago.map(millis);
             if let Some(observation) = observation {
-                node.unreachable_endpoints = observation.unreachable.iter().cloned().collect();
+                node.unreachable_servers = observation.unreachable.iter().cloned().collect();
             }
             // Only the leader tracks leases.
             let since_renewal = observation
@@ -334,7 +334,7 @@ pub(crate) fn totals(registry: &Registry) -> Totals {
         unlimited_sessions: registry.has_shared_session().into(),
         queued: totals.queued,
         running: totals.running,
-        slots_per_endpoint: settings.slots.into(),
+        slots_per_server: settings.slots.into(),
         ended: totals.ended,
         cleanups: totals.cleanups,
         waiting_for_lock: registry.statements_waiting_for_lock() as u64,
@@ -343,12 +343,12 @@ pub(crate) fn totals(registry: &Registry) -> Totals {
 
 /// The slots of statements that have ended, but whose operations still run in Spark.
 fn kept_slots(registry: &Registry, now_ms: u64) -> Vec<KeptSlot> {
-    let endpoints = registry.endpoints_in_use();
-    let kept = endpoints.flat_map(|endpoint| registry.kept_slots(endpoint));
+    let servers = registry.servers_in_use();
+    let kept = servers.flat_map(|server| registry.kept_slots(server));
     let kept = kept.filter_map(|cleanup| {
         let job = JobId(cleanup.job);
         Some(KeptSlot {
-            endpoint: cleanup.endpoint.clone(),
+            server: cleanup.server.clone(),
             job_id: job.to_string(),
             kept_ms: now_ms.saturating_sub(registry.statement(job)?.completed_at_ms),
         })

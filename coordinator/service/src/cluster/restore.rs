@@ -226,7 +226,7 @@ impl ActiveRestore<'_> {
             restore_id: self.restore_id.clone(),
             parts: self.parts,
             abandon: false,
-            endpoints: self.service.core.options.endpoints.fixed(),
+            servers: self.service.core.options.servers.fixed(),
             unreachable: self.service.core.unreachable(),
             seed: Uuid::new_v4().into_bytes().to_vec(),
             cluster_name: info

@@ -40,14 +40,14 @@ impl ClusterService {
         for ServerGroup { name, servers, .. } in groups {
             for server in servers {
                 all.extend(self.core.view(|registry| {
-                    let endpoint = registry.server(&server.id)?.endpoint();
-                    let report = reports.get(&endpoint).cloned().unwrap_or_default();
+                    let server_name = registry.server(&server.id)?.name();
+                    let report = reports.get(&server_name).cloned().unwrap_or_default();
                     Some(SparkServer {
                         group: name.clone(),
-                        slots: registry.slots_of(&endpoint),
+                        slots: registry.slots_of(&server_name),
                         version: report
                             .version
-                            .or_else(|| version_of_sessions(registry, &endpoint)),
+                            .or_else(|| version_of_sessions(registry, &server_name)),
                         cores: report.cores.filter(|_| !server.unreachable),
                         server,
                     })
@@ -57,10 +57,10 @@ impl ClusterService {
         Ok(all)
     }
 
-    /// Asks the plug-ins of all working servers. The keys are endpoints.
+    /// Asks the plug-ins of all working servers. The keys are their names.
     pub(crate) async fn ask_servers(&self) -> BTreeMap<String, ServerReport> {
         let mut servers = self.servers.all_servers();
-        servers.retain(|(name, _)| self.core.options().endpoints.is_up(name) != Some(false));
+        servers.retain(|(name, _)| self.core.options().servers.is_up(name) != Some(false));
         let reports = servers.into_iter().map(|(name, client)| async move {
             let (version, cores) = tokio::join!(client.spark_version(), client.cores());
             (
@@ -75,9 +75,9 @@ impl ClusterService {
     }
 }
 
-fn version_of_sessions(registry: &Registry, endpoint: &str) -> Option<String> {
+fn version_of_sessions(registry: &Registry, server: &str) -> Option<String> {
     let opened = registry
-        .live_sessions_at(endpoint)
+        .live_sessions_at(server)
         .filter_map(|it| it.incarnation.as_ref());
     opened
         .max_by_key(|it| it.opened_at_ms)

@@ -56,9 +56,9 @@ table! {
     ProfileNotFound: "profile-not-found", 404, "The statement's plan is not known";
     PoolNotFound: "pool-not-found", 404, "No such pool",
         "`libra admin pools list` shows the pools";
-    /// There is no endpoint with this name, or it takes no new sessions.
-    EndpointNotFound: "endpoint-not-found", 404, "No such Spark endpoint",
-        "`libra admin servers list` shows the endpoints, and which of them are drained";
+    /// There is no server with this name, or it takes no new sessions.
+    ServerNotFound: "server-not-found", 404, "No such Spark server",
+        "`libra admin servers list` shows the servers, and which of them are drained";
     MetricNotFound: "metric-not-found", 404, "No such metric";
     NotFound: "not-found", 404, "No such path";
     MethodNotAllowed: "method-not-allowed", 405, "The path does not support this method";
@@ -138,8 +138,8 @@ table! {
     ResultNotKept: "result-not-kept", 409, "The client has read the result itself";
     NoIdentityProvider: "no-identity-provider", 503, "The identity provider does not answer",
         "the log of that node says why; a token can be used meanwhile";
-    NoEndpoint: "no-endpoint", 503, "No Spark endpoint takes new sessions",
-        "`libra admin servers list` shows the endpoints, and which of them are drained";
+    NoServer: "no-server", 503, "No Spark server takes new sessions",
+        "`libra admin servers list` shows the servers, and which of them are drained";
     /// The Spark server accepts connections, but runs nothing.
     SparkStopped: "spark-stopped", 409, "Spark has stopped",
         "restart that Spark Connect server: its process is there, but its SparkContext is not";
@@ -180,14 +180,14 @@ table! {
         "start another node first, or undrain one: libra admin nodes list shows their state";
     NodeNotUp: "node-not-up", 409, "The node is not up",
         "choose a node that is up (libra admin nodes list). To bring back one that is down, start it";
-    /// The node cannot reach the session's Spark endpoint.
-    EndpointUnreachable: "endpoint-unreachable", 409, "The node does not reach Spark",
-        "choose a node that can reach the session's Spark endpoint: libra admin doctor shows which cannot";
-    EndpointInUse: "endpoint-in-use", 409, "Sessions live on the endpoint",
+    /// The node cannot reach the session's Spark server.
+    ServerUnreachable: "server-unreachable", 409, "The node does not reach Spark",
+        "choose a node that can reach the session's Spark server: libra admin doctor shows which cannot";
+    ServerInUse: "server-in-use", 409, "Sessions live on the server",
         "close its sessions first (libra admin sessions list --spark), or add --force";
-    /// The cluster needs at least one endpoint.
-    LastEndpoint: "last-endpoint", 409, "The endpoint is the last one",
-        "add another endpoint first: libra admin servers add";
+    /// The cluster needs at least one server.
+    LastServer: "last-server", 409, "The server is the last one",
+        "add another server first: libra admin servers add";
     ServerGroupNotFound: "server-group-not-found", 404, "No such server group",
         "libra admin server-groups list shows the groups";
     ServerGroupInUse: "server-group-in-use", 409, "The server group is in use",

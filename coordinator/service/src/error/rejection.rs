@@ -52,9 +52,9 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
             let message = format!("node {subject} is not registered");
             ServiceError::new(ErrorCode::NodeNotFound, message).with("node_id", subject)
         }
-        RejectionCode::EndpointUnreachable => {
-            let message = format!("node {subject} cannot reach the session's endpoint");
-            ServiceError::new(ErrorCode::EndpointUnreachable, message).with("node_id", subject)
+        RejectionCode::ServerUnreachable => {
+            let message = format!("node {subject} cannot reach the session's server");
+            ServiceError::new(ErrorCode::ServerUnreachable, message).with("node_id", subject)
         }
         RejectionCode::StaleEpoch => {
             let message = format!("session `{subject}` is in epoch {}", rejection.limit);
@@ -80,20 +80,20 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
             let message = format!("feature level {needed} is needed, this cluster has {present}");
             ServiceError::new(ErrorCode::FeatureLevel, message).with("level", present)
         }
-        RejectionCode::UnknownEndpoint => {
-            let message = format!("there is no endpoint `{subject}` that takes sessions");
-            ServiceError::new(ErrorCode::EndpointNotFound, message).with("endpoint", subject)
+        RejectionCode::UnknownServer => {
+            let message = format!("there is no server `{subject}` that takes sessions");
+            ServiceError::new(ErrorCode::ServerNotFound, message).with("server", subject)
         }
-        RejectionCode::EndpointInUse => {
+        RejectionCode::ServerInUse => {
             let message = format!(
-                "endpoint `{subject}` has live sessions, or still runs their statements: {}",
+                "server `{subject}` has live sessions, or still runs their statements: {}",
                 rejection.limit
             );
-            ServiceError::new(ErrorCode::EndpointInUse, message).with("endpoint", subject)
+            ServiceError::new(ErrorCode::ServerInUse, message).with("server", subject)
         }
-        RejectionCode::LastEndpoint => {
-            let message = format!("`{subject}` is the only endpoint: add another one first");
-            ServiceError::new(ErrorCode::LastEndpoint, message).with("endpoint", subject)
+        RejectionCode::LastServer => {
+            let message = format!("`{subject}` is the only server: add another one first");
+            ServiceError::new(ErrorCode::LastServer, message).with("server", subject)
         }
         RejectionCode::ServerGroupInUse => {
             let message = match rejection.allowed.join(", ").as_str() {

@@ -228,7 +228,7 @@ impl PoolService {
         for statement in registry.running_statements() {
             let operation = self
                 .servers
-                .spark_operation(&statement.endpoint, &statement.operation_id);
+                .spark_operation(&statement.server, &statement.operation_id);
             if operation.is_some_and(|it| it.core_wait.is_some()) {
                 *counts.entry(statement.pool.clone()).or_default() += 1;
             }

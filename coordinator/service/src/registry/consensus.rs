@@ -188,7 +188,7 @@ impl Core {
         self.registry.handle.leader()
     }
 
-    /// Returns the Spark endpoints that some node cannot reach, according to the nodes' own reports.
+    /// Returns the Spark servers that some node cannot reach, according to the nodes' own reports.
     pub(crate) fn unreachable(&self) -> Vec<Unreachable> {
         let watch = self.options.watch.as_ref();
         watch.map(|watch| watch.unreachable()).unwrap_or_default()

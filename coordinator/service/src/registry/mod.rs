@@ -19,7 +19,7 @@ use libra_proto::registry::{
 };
 use libra_proto::trace::{self, TraceContext};
 use libra_proto::types::{
-    EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, SessionId,
+    Epoch, JobId, NodeId, QueueEntry, QueueId, ReuseRequest, ServerDemand, SessionId,
 };
 use libra_raft::registry::{Registry, SHARED_SESSION, UnderReplicatedPage};
 use libra_raft::{FeedEvent, Handle, ProposeError, ReadError};
@@ -167,16 +167,14 @@ impl RaftRegistry {
         })
     }
 
-    /// Returns the id and the epoch of the shared session if it should move to another endpoint. `None` if its
-    /// endpoint is not drained, if it has queued or running statements, or if it has state that would be lost.
+    /// Returns the id and the epoch of the shared session if it should move to another server. `None` if its
+    /// server is not drained, if it has queued or running statements, or if it has state that would be lost.
     pub fn shared_session_to_relocate(&self) -> Option<(String, u64)> {
         let id = SHARED_SESSION.parse().ok()?;
         self.view(|registry| {
             let session = registry.session(&id)?;
-            let endpoint = registry
-                .server(&session.endpoint)
-                .filter(|it| it.is_fixed());
-            let leaves = endpoint.is_some_and(|endpoint| endpoint.draining);
+            let server = registry.server(&session.server).filter(|it| it.is_fixed());
+            let leaves = server.is_some_and(|server| server.draining);
             let is_idle = registry.active_of(&id).next().is_none();
             let wanted = leaves && is_idle && !session.has_state && session.state().is_live();
             wanted.then(|| (session.session_id.clone(), session.epoch))
@@ -278,16 +276,16 @@ impl RegistryPort for RaftRegistry {
         })
     }
 
-    fn endpoints_in_use(&self) -> Vec<String> {
-        self.view(|registry| registry.endpoints_in_use().map(str::to_owned).collect())
+    fn servers_in_use(&self) -> Vec<String> {
+        self.view(|registry| registry.servers_in_use().map(str::to_owned).collect())
     }
 
-    fn endpoints_waiting_for_pools(&self) -> Vec<String> {
-        self.view(Registry::endpoints_waiting_for_pools)
+    fn servers_waiting_for_pools(&self) -> Vec<String> {
+        self.view(Registry::servers_waiting_for_pools)
     }
 
-    fn demand(&self, endpoint: &str) -> EndpointDemand {
-        self.view(|registry| registry.demand(endpoint))
+    fn demand(&self, server: &str) -> ServerDemand {
+        self.view(|registry| registry.demand(server))
     }
 
     fn queue_ids(&self, jobs: &[JobId]) -> Vec<Option<QueueId>> {
@@ -362,12 +360,12 @@ impl RegistryPort for RaftRegistry {
 fn launched_with(registry: &Registry, id: &SessionId) -> Option<BTreeMap<String, String>> {
     let session = registry.session(id)?;
     if registry
-        .server(&session.endpoint)
+        .server(&session.server)
         .is_some_and(|it| it.is_elastic())
     {
         return Some(BTreeMap::new());
     }
-    Some(registry.server(&session.application_id)?.conf.clone())
+    Some(registry.server(&session.exclusive_server_id)?.conf.clone())
 }
 
 /// Converts the answer to a proposal into the form that the actors expect. A command without an answer may still have

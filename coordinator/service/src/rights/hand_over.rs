@@ -161,7 +161,7 @@ impl RightsService {
     pub(super) async fn server_for_each_catalog(&self) -> Vec<Client> {
         let mut servers = Vec::new();
         for server in self.working_servers() {
-            if !self.has_tables_of(&servers, server.endpoint().name())
+            if !self.has_tables_of(&servers, server.address().name())
                 && matches!(server.catalog_id().await, Ok(Some(_)))
             {
                 servers.push(server);
@@ -172,7 +172,7 @@ impl RightsService {
 
     /// Sentences about the tables that none of these servers may have.
     pub(super) fn unreached_catalogs(&self, servers: &[Client]) -> Vec<String> {
-        let names = self.core.options.endpoints.names();
+        let names = self.core.options.servers.names();
         if names.is_empty() {
             return vec!["No shared Spark server runs, and only Spark knows the owners".to_owned()];
         }
@@ -185,9 +185,9 @@ impl RightsService {
     }
 
     fn has_tables_of(&self, servers: &[Client], other: &str) -> bool {
-        let endpoints = &self.core.options.endpoints;
-        let catalog = endpoints.catalog(other);
-        let mut names = servers.iter().map(|it| it.endpoint().name());
-        names.any(|name| name == other || (catalog.is_some() && endpoints.catalog(name) == catalog))
+        let directory = &self.core.options.servers;
+        let catalog = directory.catalog(other);
+        let mut names = servers.iter().map(|it| it.address().name());
+        names.any(|name| name == other || (catalog.is_some() && directory.catalog(name) == catalog))
     }
 }

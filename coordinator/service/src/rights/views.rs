@@ -42,7 +42,7 @@ impl RightsService {
         let mut reports = Vec::new();
         for (server, answer) in servers.iter().zip(answers) {
             let report = |(state, reason, cure): (PromiseState, String, String)| Promise {
-                server: server.endpoint().name().to_owned(),
+                server: server.address().name().to_owned(),
                 promise: PROMISE.to_owned(),
                 state: state.into(),
                 reason,

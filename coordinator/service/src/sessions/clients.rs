@@ -35,14 +35,14 @@ const RENEWALS_PER_TIMEOUT: u64 = 12;
 pub struct NewClientSession {
     /// UUID of the session, chosen by the client.
     pub spark_session_id: String,
-    /// The session whose Spark application the new session uses.
+    /// The session whose Spark server the new session uses.
     pub host: Option<SessionId>,
     /// The session to copy. The copy lives on the same Spark server.
     pub clone_of: Option<SessionId>,
     /// The pool that the client names; empty = none.
     pub pool: String,
-    /// Settings of the Spark session. If the session gets a Spark application of its own, they are also settings of the
-    /// application.
+    /// Settings of the Spark session. If the session gets a Spark server of its own, they are also settings of the
+    /// server.
     pub conf: BTreeMap<String, String>,
     /// Set only if the client has no id, so that only its connection identifies the client. True = the client has
     /// certainly just started. False = the client may have lost an earlier connection.
@@ -63,7 +63,7 @@ pub fn client_session_id(user: &UserName, spark_session_id: &str) -> Option<Sess
 }
 
 /// Takes the settings for the launch out of `conf`, and returns them with the name of the session that owns the
-/// application. Clients open many short sessions, so those of one user share an application if these settings are equal.
+/// server. Clients open many short sessions, so those of one user share a server if these settings are equal.
 fn host_of_thrift_session(
     group: &str,
     conf: &mut BTreeMap<String, String>,
@@ -134,7 +134,7 @@ impl SessionService {
             .await
         {
             // The server may have been drained after it was chosen.
-            if error.code != ErrorCode::EndpointNotFound || !self.servers.place(&mut create)? {
+            if error.code != ErrorCode::ServerNotFound || !self.servers.place(&mut create)? {
                 return Err(error);
             }
         }
@@ -200,16 +200,16 @@ impl SessionService {
             None
         };
         if let Some(host) = host {
-            (create.endpoint, create.server_group) = (host.endpoint, host.server_group);
-            create.application = None;
+            (create.server, create.server_group) = (host.server, host.server_group);
+            create.new_server = None;
         }
         let parent = new.clone_of.and_then(|id| self.client_session(&id));
         if let Some(parent) = &parent {
-            create.endpoint.clone_from(&parent.endpoint);
+            create.server.clone_from(&parent.server);
             create.server_group.clone_from(&parent.server_group);
-            create.application = None;
+            create.new_server = None;
         }
-        self.servers.refuse_if_dead(&create.endpoint)?;
+        self.servers.refuse_if_dead(&create.server)?;
         let parent_id = parent.as_ref().map(|parent| parent.session_id.clone());
         let clone_of = parent.and_then(|parent| parent.incarnation);
         create.spark_session_id = new.spark_session_id;

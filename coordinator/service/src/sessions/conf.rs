@@ -95,8 +95,8 @@ fn why_ignored(launch: Option<&Launch>, key: &str, value: &str) -> Option<&'stat
     }
 }
 
-/// Finds the invalid settings of a session. If the session gets its own Spark application, `launched` has the node's
-/// configuration for such applications.
+/// Finds the invalid settings of a session. If the session gets its own Spark server, `launched` has the node's
+/// configuration for such servers.
 pub(crate) fn check_conf(
     conf: &BTreeMap<String, String>,
     launched: Option<&Spark>,
@@ -158,7 +158,7 @@ fn check_size(conf: &BTreeMap<String, String>) -> Option<FieldError> {
 }
 
 fn above_limits(conf: &BTreeMap<String, String>, spark: &Spark) -> BTreeMap<String, String> {
-    let all = spark.launch.conf_of_application(&spark.conf, conf);
+    let all = spark.launch.conf_of_driver(&spark.conf, conf);
     spark.launch.settings_above_limits(conf, &all)
 }
 

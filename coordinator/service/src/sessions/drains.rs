@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use libra_actors::spark::supports_operation_status;
 use libra_proto::registry::{SessionRecord, SessionState};
-use libra_proto::types::{SessionId, parked_endpoint};
+use libra_proto::types::{SessionId, parking_name};
 use tokio::time::{Instant, timeout_at};
 
 use crate::sessions::losses::reasons_to_stay;
@@ -37,16 +37,16 @@ impl SessionService {
     fn is_about_to_leave(&self, id: &SessionId) -> bool {
         let idle = self.core.view(|registry| {
             let session = registry.session(id)?;
-            let needs_pause = registry.is_being_emptied(registry.server(&session.endpoint)?)
+            let needs_pause = registry.is_being_emptied(registry.server(&session.server)?)
                 && session.state() == SessionState::Open
                 && !can_move_while_busy(session);
             (needs_pause && registry.counts(id).running == 0).then(|| session.clone())
         });
         idle.is_some_and(|session| {
-            let (config, endpoints) = (self.core.config(), &self.core.options.endpoints);
-            let next = endpoints.other_than(&session.endpoint, &[]);
+            let (config, servers) = (self.core.config(), &self.core.options.servers);
+            let next = servers.other_than(&session.server, &[]);
             // A parked session would need a new server for the statement.
-            next.is_some_and(|it| it != parked_endpoint(session.group()))
+            next.is_some_and(|it| it != parking_name(session.group()))
                 && self
                     .core
                     .view(|it| reasons_to_stay(it, &config, &session).is_empty())

@@ -63,10 +63,8 @@ pub fn reasons_to_stay(
     config: &Config,
     session: &SessionRecord,
 ) -> Vec<MoveBlocker> {
-    let (Ok(id), Some(server)) = (
-        session.session_id.parse(),
-        registry.server(&session.endpoint),
-    ) else {
+    let (Ok(id), Some(server)) = (session.session_id.parse(), registry.server(&session.server))
+    else {
         return Vec::new();
     };
     if server.is_forced && server.draining {
@@ -108,9 +106,9 @@ pub fn reasons_to_stay(
 pub(crate) fn blocked_sessions(
     registry: &Registry,
     config: &Config,
-    endpoint: &str,
+    server: &str,
 ) -> Vec<BlockedSession> {
-    let blocked = registry.live_sessions_at(endpoint).flat_map(|session| {
+    let blocked = registry.live_sessions_at(server).flat_map(|session| {
         let reasons = reasons_to_stay(registry, config, session).into_iter();
         reasons.map(|it| BlockedSession {
             session_id: session.session_id.clone(),

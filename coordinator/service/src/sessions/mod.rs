@@ -51,7 +51,7 @@ pub struct SessionFilter {
     pub states: Vec<admin::SessionState>,
     pub owner: Option<NodeId>,
     pub user: Option<String>,
-    pub endpoint: Option<String>,
+    pub server: Option<String>,
 }
 
 impl SessionFilter {
@@ -60,7 +60,7 @@ impl SessionFilter {
             |wanted: &Option<String>, value: &String| wanted.as_ref().is_none_or(|it| it == value);
         self.owner.is_none_or(|owner| owner.0 == record.owner_node)
             && equals(&self.user, &record.user)
-            && equals(&self.endpoint, &record.endpoint)
+            && equals(&self.server, &record.server)
             && (self.states.is_empty() || self.states.contains(&shown_state(registry, record)))
     }
 }
@@ -143,8 +143,8 @@ impl SessionService {
                         _ => return Err(error),
                     }
                 }
-                // The endpoint was drained or removed after it was chosen. So another one is chosen.
-                Err(error) if error.code == ErrorCode::EndpointNotFound => {
+                // The server was drained or removed after it was chosen. So another one is chosen.
+                Err(error) if error.code == ErrorCode::ServerNotFound => {
                     if !self.servers.place(&mut create)? {
                         return Err(error);
                     }
@@ -194,7 +194,7 @@ impl SessionService {
     ) -> Result<admin::Server, ServiceError> {
         let record = self.session(caller, id).await?.server.ok_or_else(|| {
             let message = format!("session `{id}` has no server now");
-            ServiceError::new(ErrorCode::EndpointNotFound, message)
+            ServiceError::new(ErrorCode::ServerNotFound, message)
         })?;
         let mut server = self.servers.shown_server(&record);
         // Operators hear only of a long wait. The session's user hears of it at once.

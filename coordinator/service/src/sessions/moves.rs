@@ -138,7 +138,7 @@ struct PlannedMove {
 }
 
 /// Chooses the next session to move; `None` if no move helps. Prefers the pair of nodes with the largest difference,
-/// then the smallest ids. Skips sessions in `left_out`, and those whose Spark endpoint the new node cannot reach.
+/// then the smallest ids. Skips sessions in `left_out`, and those whose Spark server the new node cannot reach.
 fn next_move(
     registry: &Registry,
     unreachable: &[Unreachable],
@@ -156,7 +156,7 @@ fn next_move(
     pairs.into_iter().find_map(|(from, to)| {
         let reaches = |session: &SessionRecord| {
             let mut pairs = unreachable.iter();
-            !pairs.any(|pair| pair.node_id == to.0 && pair.endpoint == session.endpoint)
+            !pairs.any(|pair| pair.node_id == to.0 && pair.server == session.server)
         };
         let mut sessions = registry.sessions_owned_by(from).filter(|s| reaches(s));
         sessions.find_map(|session| {

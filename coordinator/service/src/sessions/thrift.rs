@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::{Caller, ErrorCode, NewClientSession, ServiceError, SessionService, client_session_id};
 
-/// A Thrift client does not ask again. So its call waits several times for a Spark application that is being launched.
+/// A Thrift client does not ask again. So its call waits several times for a Spark server that is being launched.
 const MAX_OPEN_WAITS: usize = 6;
 
 impl SessionService {

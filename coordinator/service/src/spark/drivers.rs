@@ -71,8 +71,7 @@ pub fn end_lost_server(
         .filter(|reset| reset.at_ms >= since);
     let is_too_often = deaths.count() >= MAX_DEATHS;
     let error = is_too_often.then(|| {
-        let message =
-            format!("its Spark application died {MAX_DEATHS} times in 10 minutes: {reason}");
+        let message = format!("its Spark server died {MAX_DEATHS} times in 10 minutes: {reason}");
         ErrorClass::SparkUnreachable.error(message)
     });
     command::Kind::EndServer(EndServer {
@@ -81,7 +80,7 @@ pub fn end_lost_server(
         reason: reason.to_owned(),
         lost: true,
         next: (!is_too_often).then(|| NextServer {
-            application_id: Uuid::new_v4().to_string(),
+            server_id: Uuid::new_v4().to_string(),
             spark_session_id: Uuid::new_v4().to_string(),
         }),
         error,
@@ -95,7 +94,7 @@ pub fn end_failed_server(server: &ServerRecord, reason: &str) -> command::Kind {
     let message = if server.session_id.is_empty() {
         reason.to_owned()
     } else {
-        format!("Spark did not start the session's application: {reason}")
+        format!("Spark did not start the session's server: {reason}")
     };
     command::Kind::EndServer(EndServer {
         id: server.id.clone(),

@@ -6,7 +6,7 @@ use libra_raft::registry::{Registry, SessionDemand};
 use libra_scaling::{FailedStarts, Group, Limits, Server, Session, Stage};
 
 use crate::sessions::losses::reasons_to_stay;
-use crate::spark::endpoints::Endpoints;
+use crate::spark::directory::ServerDirectory;
 
 /// A driver that has waited for less than this is just being scheduled.
 const NO_ROOM_AFTER_MS: u64 = 15_000;
@@ -22,7 +22,7 @@ pub struct GroupLoad {
 struct Reader<'a> {
     registry: &'a Registry,
     config: &'a Config,
-    endpoints: &'a Endpoints,
+    directory: &'a ServerDirectory,
     now_ms: u64,
     servers: Vec<&'a ServerRecord>,
     pools: Vec<&'a str>,
@@ -36,7 +36,7 @@ impl GroupLoad {
     pub fn read(
         registry: &Registry,
         config: &Config,
-        endpoints: &Endpoints,
+        directory: &ServerDirectory,
         name: &str,
         now_ms: u64,
     ) -> Self {
@@ -54,7 +54,7 @@ impl GroupLoad {
         let reader = Reader {
             registry,
             config,
-            endpoints,
+            directory,
             now_ms,
             servers,
             pools,
@@ -148,7 +148,7 @@ impl Reader<'_> {
             is_outdated: !record.outdated_reason.is_empty(),
             replaces: self.index_of(&record.replaces),
             lacks_room: GroupLoad::lacks_room(record, self.now_ms),
-            is_down: self.endpoints.is_up(id) == Some(false),
+            is_down: self.directory.is_up(id) == Some(false),
             is_in_use: registry.is_server_in_use(id),
             is_pinned: false,
             taken: registry.slots_taken(id),
@@ -160,7 +160,7 @@ impl Reader<'_> {
             // Sessions leave each elastic server sooner or later, so to hold them back would save no table.
             // `doctor` warns if such a server has a catalog of its own.
             catalog: if record.is_fixed() {
-                self.endpoints.catalog(id)
+                self.directory.catalog(id)
             } else {
                 Some(0)
             },
@@ -168,7 +168,7 @@ impl Reader<'_> {
     }
 
     fn session(&self, record: &SessionRecord, demand: &SessionDemand) -> Session {
-        let server = self.index_of(&record.endpoint);
+        let server = self.index_of(&record.server);
         let placed_ago_ms = self.since(record.placed_at_ms);
         let is_opening =
             record.incarnation.is_none() && placed_ago_ms < GroupLoad::ARRIVAL_TIMEOUT_MS;

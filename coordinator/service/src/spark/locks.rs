@@ -56,7 +56,7 @@ impl ServerService {
     /// The commits of other processes that are silent, or whose port is closed. A closed port is no proof of death, and
     /// frees no lock. But it is reason enough to keep queries from half of a table.
     fn abandoned_commits(&self, asking_process: &str) -> Vec<AbandonedCommit> {
-        let (now_ms, refusing) = (self.core.now_ms(), self.core.options().endpoints.refusing());
+        let (now_ms, refusing) = (self.core.now_ms(), self.core.options().servers.refusing());
         self.core.view(|registry| {
             let others = registry
                 .lock_owners()
@@ -66,7 +66,7 @@ impl ServerService {
         })
     }
 
-    /// Says which locks of an endpoint stay although it is removed. `None` if it publishes under none.
+    /// Says which locks of a server stay although it is removed. `None` if it publishes under none.
     pub(crate) fn warning_about_locks(&self, server: &str) -> Option<String> {
         let names: BTreeSet<String> = self.core.view(|registry| {
             let held = registry
@@ -107,7 +107,7 @@ impl ServerService {
         Ok(self.locks_here())
     }
 
-    /// Frees the locks of an endpoint or a batch whose process has died. Returns whether it had some.
+    /// Frees the locks of a server or a batch whose process has died. Returns whether it had some.
     ///
     /// # Errors
     /// When the process still renews its locks, the caller is no admin, or there is no leader.

@@ -1,7 +1,7 @@
 //! Spark servers and server groups, and what Libra asks them.
 
+pub(crate) mod directory;
 pub(crate) mod drivers;
-pub(crate) mod endpoints;
 pub(crate) mod group_load;
 pub(crate) mod locks;
 pub(crate) mod names;

@@ -90,18 +90,18 @@ impl SessionService {
             || self.pools.group_for(caller, ""),
             |it| it.group().to_owned(),
         );
-        let endpoint = match (&record, incarnation) {
-            (Some(record), Some(_)) => record.endpoint.clone(),
+        let server = match (&record, incarnation) {
+            (Some(record), Some(_)) => record.server.clone(),
             _ if self.servers.is_exclusive(&group) => String::new(),
-            _ => self.servers.next_endpoint(&group)?,
+            _ => self.servers.next_server(&group)?,
         };
-        let endpoint = self.core.options.endpoints.of_session(&endpoint);
+        let address = self.core.options.servers.of_session(&server);
         // Completion starts no server.
-        let Some(endpoint) = endpoint.map_err(|_| no_answer())? else {
+        let Some(address) = address.map_err(|_| no_answer())? else {
             let message = "The session has no Spark server now: run a statement first";
             return Err(ServiceError::new(ErrorCode::SessionStarting, message));
         };
-        let client = Client::new(&endpoint, ClientOptions::default());
+        let client = Client::new(&address, ClientOptions::default());
         let client = client.map_err(ServiceError::internal)?;
         let user = (caller.user.as_str(), &self.rights.statement_access(caller));
         let names = match incarnation {

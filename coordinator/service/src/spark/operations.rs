@@ -130,20 +130,20 @@ impl Server {
 
 impl ServerService {
     /// What the plug-in last reported about an operation. `None` if it has reported nothing, or if Spark has no
-    /// plug-in. `endpoint` and `operation_id` are those of the statement.
+    /// plug-in. `server` and `operation_id` are those of the statement.
     pub(crate) fn spark_operation(
         &self,
-        endpoint: &str,
+        server: &str,
         operation_id: &str,
     ) -> Option<Arc<SparkOperation>> {
         let servers = self.spark_operations.0.lock();
-        let known = servers.get(endpoint)?.get(operation_id)?;
+        let known = servers.get(server)?.get(operation_id)?;
         Some(Arc::clone(&known.operation))
     }
 
-    /// The endpoints on which statements run, or have ended from `next_end` on. Advances `next_end`. A short statement can
+    /// The servers on which statements run, or have ended from `next_end` on. Advances `next_end`. A short statement can
     /// begin and end between two polls, and its usage and its tables must be recorded too.
-    fn used_endpoints(&self, next_end: &mut (u64, JobId)) -> BTreeSet<String> {
+    fn used_servers(&self, next_end: &mut (u64, JobId)) -> BTreeSet<String> {
         self.core.view(|registry| {
             let ended = registry.ended_from(*next_end, usize::MAX);
             if let Some(last) = ended.last() {
@@ -152,9 +152,9 @@ impl ServerService {
             let ran = ended
                 .iter()
                 .filter(|it| it.started_at_ms != 0)
-                .map(|it| it.endpoint.as_str());
+                .map(|it| it.server.as_str());
             registry
-                .busy_endpoints()
+                .busy_servers()
                 .chain(ran)
                 .map(str::to_owned)
                 .collect()
@@ -169,14 +169,14 @@ impl ServerService {
         now: Instant,
     ) {
         for name in busy {
-            let Ok(Some(endpoint)) = self.core.options.endpoints.of_session(&name) else {
+            let Ok(Some(address)) = self.core.options.servers.of_session(&name) else {
                 continue;
             };
             if let Some(server) = servers.get_mut(&name)
-                && server.client.endpoint() == &*endpoint
+                && server.client.address() == &*address
             {
                 server.busy_at = now;
-            } else if let Ok(client) = Client::new(&endpoint, options) {
+            } else if let Ok(client) = Client::new(&address, options) {
                 let server = Server {
                     client,
                     since: 0,
@@ -208,7 +208,7 @@ impl ServerService {
                     self.core.live.notify(jobs);
                 }
                 if let Err(error) = server.push_changes().await {
-                    tracing::debug!(endpoint = name, %error, "cannot push the pools to Spark");
+                    tracing::debug!(server = name, %error, "cannot push the pools to Spark");
                 }
             }
             Err(error)
@@ -231,7 +231,7 @@ impl BackgroundService {
         loop {
             let now = clock.tick().await;
             self.servers.note_busy_servers(
-                self.servers.used_endpoints(&mut next_end),
+                self.servers.used_servers(&mut next_end),
                 &mut servers,
                 options,
                 now,

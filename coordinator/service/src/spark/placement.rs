@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use libra_config::Config;
 use libra_proto::registry::{CreateSession, NewServer, ServerGroupSettings, Sharing};
-use libra_proto::types::{MAX_FAILED_STARTS, exclusive_endpoint, group_name};
+use libra_proto::types::{MAX_FAILED_STARTS, exclusive_name, group_name};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
@@ -49,8 +49,8 @@ impl ServerService {
         self.sharing(group).is_exclusive()
     }
 
-    /// Sets the endpoint of a new session, and the server to launch if it gets one of its own. Returns whether the
-    /// endpoint has changed.
+    /// Sets the server of a new session, and what to launch if it gets one of its own. Returns whether the
+    /// server has changed.
     ///
     /// # Errors
     /// When no server of its group can take the session.
@@ -62,10 +62,10 @@ impl ServerService {
                 .filter(|it| it.is_exclusive())
                 .cloned()
         });
-        let endpoint = match exclusive.as_ref().map(ServerGroupSettings::sharing) {
-            None => self.next_endpoint(group)?,
+        let server = match exclusive.as_ref().map(ServerGroupSettings::sharing) {
+            None => self.next_server(group)?,
             Some(level) if level.mode() == Some(config.session.mode) => {
-                exclusive_endpoint(&create.session_id)
+                exclusive_name(&create.session_id)
             }
             Some(level) => {
                 let message = format!(
@@ -75,26 +75,26 @@ impl ServerService {
                 return Err(ServiceError::new(ErrorCode::ModeShared, message));
             }
         };
-        create.application = exclusive.map(|settings| NewServer {
+        create.new_server = exclusive.map(|settings| NewServer {
             id: Uuid::new_v4().to_string(),
             conf: launch_conf(&config, &settings, &create.conf),
         });
-        Ok(std::mem::replace(&mut create.endpoint, endpoint) != create.endpoint)
+        Ok(std::mem::replace(&mut create.server, server) != create.server)
     }
 
-    /// Chooses the endpoint for the next session of a group with shared servers. A fixed server that is down is chosen
+    /// Chooses the server for the next session of a group with shared servers. A fixed server that is down is chosen
     /// only if all are down. The session then starts as soon as its server is back.
     ///
     /// # Errors
-    /// When no endpoint takes new sessions.
-    pub(crate) fn next_endpoint(&self, group: &str) -> Result<String, ServiceError> {
+    /// When no server takes new sessions.
+    pub(crate) fn next_server(&self, group: &str) -> Result<String, ServiceError> {
         self.core
             .options
-            .endpoints
+            .servers
             .least_loaded(group, &[], |_| true)
             .ok_or_else(|| {
                 let message = format!("the server group {group} has no server, or all are drained");
-                ServiceError::new(ErrorCode::NoEndpoint, message)
+                ServiceError::new(ErrorCode::NoServer, message)
             })
     }
 

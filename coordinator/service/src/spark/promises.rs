@@ -21,7 +21,7 @@ impl ServerService {
             .all_servers()
             .into_iter()
             .map(|(server, client)| async move {
-                let is_down = self.core.options().endpoints.refuses_connections(&server);
+                let is_down = self.core.options().servers.refuses_connections(&server);
                 let reports = if is_down {
                     None
                 } else {
@@ -52,11 +52,11 @@ impl ServerService {
 
     /// The servers that can run statements, with their names.
     pub(crate) fn all_servers(&self) -> Vec<(String, Client)> {
-        let endpoints = &self.core.options().endpoints;
-        let names = endpoints.with_exclusive();
+        let servers = &self.core.options().servers;
+        let names = servers.with_exclusive();
         let client = |name: String| {
-            let endpoint = endpoints.of_session(&name).ok()??;
-            Some((name, Client::new(&endpoint, ClientOptions::default()).ok()?))
+            let address = servers.of_session(&name).ok()??;
+            Some((name, Client::new(&address, ClientOptions::default()).ok()?))
         };
         names.into_iter().filter_map(client).collect()
     }

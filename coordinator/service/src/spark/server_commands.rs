@@ -8,31 +8,31 @@ use libra_proto::admin::{
 use libra_proto::registry::{AddServers, ChangeServer, RemoveServer, ServerRecord, command};
 use libra_proto::types::{group_name, stored_group};
 
-use crate::spark::endpoints::{fixed_server, servers_of_file};
+use crate::spark::directory::{fixed_server, servers_of_file};
 use crate::{Caller, ErrorCode, ServerService, ServiceError};
 
-/// Maximum length of an endpoint's connection string.
+/// Maximum length of a server's connection string.
 const MAX_CONNECTION_BYTES: usize = 4 << 10;
 
 impl ServerService {
-    /// Returns an error if the endpoint accepts connections but runs nothing. Callers then send no work to the
-    /// endpoint.
+    /// Returns an error if the server accepts connections but runs nothing. Callers then send no work to the
+    /// server.
     ///
     /// # Errors
-    /// When the endpoint runs nothing.
-    pub fn refuse_if_dead(&self, endpoint: &str) -> Result<(), ServiceError> {
-        let Some(defect) = self.core.options.endpoints.defect(endpoint) else {
+    /// When the server runs nothing.
+    pub fn refuse_if_dead(&self, server: &str) -> Result<(), ServiceError> {
+        let Some(defect) = self.core.options.servers.defect(server) else {
             return Ok(());
         };
-        let message = format!("nothing was run. {}", defect.describe(endpoint));
-        Err(ServiceError::new(defect.code, message).with("endpoint", endpoint))
+        let message = format!("nothing was run. {}", defect.describe(server));
+        Err(ServiceError::new(defect.code, message).with("server", server))
     }
 
-    /// Says why the endpoint runs nothing although it accepts connections, and what helps. `None` if it has no such
+    /// Says why the server runs nothing although it accepts connections, and what helps. `None` if it has no such
     /// defect.
-    pub(crate) fn describe_defect(&self, endpoint: &str) -> Option<String> {
-        let defect = self.core.options.endpoints.defect(endpoint)?;
-        Some(defect.describe(endpoint))
+    pub(crate) fn describe_defect(&self, server: &str) -> Option<String> {
+        let defect = self.core.options.servers.defect(server)?;
+        Some(defect.describe(server))
     }
 
     /// Returns the servers of all groups.
@@ -162,7 +162,7 @@ impl ServerService {
         record.ok_or_else(|| {
             let id = shorten(id);
             let message = format!("there is no shared server `{id}`");
-            ServiceError::new(ErrorCode::EndpointNotFound, message).with("endpoint", id)
+            ServiceError::new(ErrorCode::ServerNotFound, message).with("server", id)
         })
     }
 }

@@ -15,12 +15,12 @@ use libra_proto::registry::{
     ServerRecord, ServerState, Sharing, applied, command,
 };
 use libra_proto::secrets::{REDACTED, redact, redact_conf, redact_setting};
-use libra_proto::types::{DEFAULT_GROUP, ServerGroupName, parked_endpoint};
+use libra_proto::types::{DEFAULT_GROUP, ServerGroupName, parking_name};
 use libra_raft::registry::Registry;
 
 use crate::sessions::losses::blocked_sessions;
 use crate::{
-    BackgroundService, Caller, Endpoints, ErrorCode, FieldChanges, FieldError, GroupLoad,
+    BackgroundService, Caller, ErrorCode, FieldChanges, FieldError, GroupLoad, ServerDirectory,
     ServerService, ServiceError, refused,
 };
 
@@ -215,7 +215,7 @@ impl ServerService {
             read(&Reader {
                 registry,
                 config: &config,
-                endpoints: &self.core.options().endpoints,
+                servers: &self.core.options().servers,
                 now_ms,
             })
         })
@@ -306,7 +306,7 @@ fn apply_change(
 struct Reader<'a> {
     registry: &'a Registry,
     config: &'a Config,
-    endpoints: &'a Endpoints,
+    servers: &'a ServerDirectory,
     now_ms: u64,
 }
 
@@ -328,7 +328,7 @@ impl Reader<'_> {
                 "each session or user has a server of its own".to_owned(),
             )
         } else {
-            let load = GroupLoad::read(registry, self.config, self.endpoints, name, self.now_ms);
+            let load = GroupLoad::read(registry, self.config, self.servers, name, self.now_ms);
             let need = load.group.need();
             (need.servers, need.to_string())
         };
@@ -341,13 +341,13 @@ impl Reader<'_> {
             need,
             why,
             servers: servers.iter().map(|it| self.server(it)).collect(),
-            parked_sessions: registry.live_sessions_at(&parked_endpoint(name)).count() as u64,
+            parked_sessions: registry.live_sessions_at(&parking_name(name)).count() as u64,
             lacks_shared_catalog: if is_fixed {
                 self.lack_shared_catalog(&servers)
             } else {
                 servers
                     .iter()
-                    .any(|it| it.is_elastic() && self.endpoints.has_own_catalog(&it.id))
+                    .any(|it| it.is_elastic() && self.servers.has_own_catalog(&it.id))
             },
             lacks_shared_folder: settings
                 .is_some_and(|it| it.is_elastic() && !has_shared_folder(self.config, &it.conf)),
@@ -393,15 +393,15 @@ impl Reader<'_> {
     fn lack_shared_catalog(&self, servers: &[&ServerRecord]) -> bool {
         let working = servers
             .iter()
-            .filter(|it| it.takes_sessions() && self.endpoints.is_up(&it.id) == Some(true));
+            .filter(|it| it.takes_sessions() && self.servers.is_up(&it.id) == Some(true));
         let catalogs: BTreeSet<_> = working
-            .map(|it| self.endpoints.catalog(&it.id).ok_or(&it.id))
+            .map(|it| self.servers.catalog(&it.id).ok_or(&it.id))
             .collect();
         catalogs.len() > 1
     }
 
     fn server(&self, record: &ServerRecord) -> admin::Server {
-        let (registry, endpoint) = (self.registry, record.endpoint());
+        let (registry, server_name) = (self.registry, record.name());
         let state = match record.state() {
             ServerState::Ending => admin::ServerState::Ending,
             _ if registry.is_being_emptied(record) => admin::ServerState::Draining,
@@ -419,25 +419,25 @@ impl Reader<'_> {
         };
         let driver = record.driver.clone().unwrap_or_default();
         let waits_for = GroupLoad::lacks_room(record, self.now_ms).then(|| record.waits_for());
-        let demand = registry.demand(&endpoint);
+        let demand = registry.demand(&server_name);
         admin::Server {
             id: record.id.clone(),
             state: state.into(),
             since_ms: record.since_ms.max(record.changed_at_ms),
             reason: redact(reason).into_owned(),
-            sessions: registry.live_sessions_at(&endpoint).count() as u64,
+            sessions: registry.live_sessions_at(&server_name).count() as u64,
             running: demand.taken,
             waiting: demand.pools.iter().map(|it| it.eligible).sum(),
             outdated: record.outdated_reason.clone(),
             waits_for: redact(waits_for.unwrap_or_default()).into_owned(),
-            unreachable: !record.is_ending() && self.endpoints.is_up(&endpoint) == Some(false),
+            unreachable: !record.is_ending() && self.servers.is_up(&server_name) == Some(false),
             location: record.location(),
             server_group: record.group().to_owned(),
             slots: demand.slots,
             app_id: driver.spark_application_id,
             ui_url: driver.ui_url,
             executors: driver.executors,
-            pinned_by: blocked_sessions(registry, self.config, &endpoint),
+            pinned_by: blocked_sessions(registry, self.config, &server_name),
         }
     }
 }

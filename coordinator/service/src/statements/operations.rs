@@ -90,12 +90,12 @@ impl OperationService {
             // A move would not know the query, and would cancel it.
             let stays = |it: &&SessionRecord| {
                 let is_drained = registry
-                    .server(&it.endpoint)
+                    .server(&it.server)
                     .is_some_and(|it| registry.is_being_emptied(it));
                 !is_drained && it.pending_move(now_ms).is_none()
             };
             let session = registry.session(&query.session).filter(stays);
-            let spare = session.map_or(0, |it| registry.spare_slots(&it.endpoint, &query.pool));
+            let spare = session.map_or(0, |it| registry.spare_slots(&it.server, &query.pool));
             let nodes = registry.nodes().count().max(1);
             let is_new = registry
                 .forwarded(&query.session, &query.operation_id)

@@ -76,11 +76,11 @@ impl StatementService {
         }
         let forgotten = "Spark no longer has it. Spark forgets old plans, and all of them when it restarts. Libra \
                          keeps those of statements that ran for 1 s or longer";
-        let endpoint = self.core.options.endpoints.of_session(&statement.endpoint);
-        let Ok(Some(endpoint)) = endpoint else {
+        let address = self.core.options.servers.of_session(&statement.server);
+        let Ok(Some(address)) = address else {
             return Err(unknown(forgotten));
         };
-        let client = Client::new(&endpoint, options).map_err(ServiceError::internal)?;
+        let client = Client::new(&address, options).map_err(ServiceError::internal)?;
         let report = client.profile(&statement.operation_id).await;
         let report = report.map_err(|error| {
             tracing::debug!(%error, %job, "Spark does not tell a plan");

@@ -90,7 +90,7 @@ impl StatementService {
         // Only requests without an Idempotency-Key are refused while Spark is down. A request with a key may be a
         // repetition, which must still find its statement.
         if submit.idempotency_key.is_empty() {
-            self.servers.refuse_if_dead(&self.endpoint_of(&submit))?;
+            self.servers.refuse_if_dead(&self.server_of(&submit))?;
         }
         if let Ok(session) = submit.session_id.parse() {
             self.sessions.wait_for_drain(caller, &session).await;
@@ -135,16 +135,16 @@ impl StatementService {
         })
     }
 
-    /// Returns the name of the endpoint that will run the statement; empty if the statement's session is unknown.
-    fn endpoint_of(&self, submit: &Submit) -> String {
+    /// Returns the name of the server that will run the statement; empty if the statement's session is unknown.
+    fn server_of(&self, submit: &Submit) -> String {
         let id = submit.session_id.parse::<SessionId>().ok();
         let live = self.core.view(|registry| {
             let session = id.and_then(|id| registry.session(&id));
             let session = session.filter(|session| session.state().is_live());
-            session.map(|session| session.endpoint.clone())
+            session.map(|session| session.server.clone())
         });
         let new = submit.create_if_missing.as_ref();
-        live.or_else(|| new.map(|create| create.endpoint.clone()))
+        live.or_else(|| new.map(|create| create.server.clone()))
             .unwrap_or_default()
     }
 
@@ -196,8 +196,8 @@ impl StatementService {
                     self.core.read_index(caller).await?;
                     self.sessions.send_to_default(caller, &mut submit)?;
                 }
-                // The endpoint was drained or removed after it was chosen. So another one is chosen.
-                (Err(error), _) if error.code == ErrorCode::EndpointNotFound => {
+                // The server was drained or removed after it was chosen. So another one is chosen.
+                (Err(error), _) if error.code == ErrorCode::ServerNotFound => {
                     let is_other = match &mut submit.create_if_missing {
                         Some(create) => self.servers.place(create)?,
                         None => false,
@@ -321,8 +321,8 @@ impl StatementService {
                 let id = id.ok_or_else(|| ServiceError::internal("a session has no valid id"))?;
                 let new = NewClientSession {
                     spark_session_id: Uuid::new_v4().to_string(),
-                    // Uses the Spark application of the session that the request names, because starting another
-                    // application takes long.
+                    // Uses the Spark server of the session that the request names, because starting another
+                    // server takes long.
                     host: self
                         .servers
                         .is_exclusive(&group)
@@ -332,7 +332,7 @@ impl StatementService {
                 };
                 let session = self.sessions.client_session(&id);
                 let is_live = session.is_some_and(|it| it.state().is_live());
-                // A live session already has its application. So the command that creates the session is left out,
+                // A live session already has its server. So the command that creates the session is left out,
                 // because preparing that command would cost a commit.
                 let create = if is_live && self.servers.is_exclusive(&group) {
                     None

@@ -44,12 +44,8 @@ type SumWithParts = (NamedUsage, Vec<String>);
 impl StatementService {
     /// Returns what a statement has consumed so far. `None` if it had no tasks and used no table yet, or if Spark has no
     /// plug-in.
-    pub(crate) fn measured_usage(
-        &self,
-        endpoint: &str,
-        operation_id: &str,
-    ) -> Option<MeasuredUsage> {
-        let operation = self.servers.spark_operation(endpoint, operation_id)?;
+    pub(crate) fn measured_usage(&self, server: &str, operation_id: &str) -> Option<MeasuredUsage> {
+        let operation = self.servers.spark_operation(server, operation_id)?;
         let measured = MeasuredUsage {
             usage: Usage {
                 core_ms: operation.core_ms,

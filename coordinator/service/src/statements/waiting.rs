@@ -1,5 +1,5 @@
 //! Finds out what statements wait for. For a queued statement, the reason comes from the registry and the state of the
-//! Spark endpoints. For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
+//! Spark servers. For a running statement, the reason comes from Libra's plug-in in Spark: the statement can wait for
 //! a table, or for a core.
 
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ impl StatementService {
         let queued = queued.map(|(job, waiting)| {
             let is_paused = waiting.reason == registry::WaitReason::PoolPaused;
             let statement = registry.statement(job).filter(|_| !is_paused);
-            let defect = statement.and_then(|it| self.servers.describe_defect(&it.endpoint));
+            let defect = statement.and_then(|it| self.servers.describe_defect(&it.server));
             let mut job_ids = Vec::new();
             let reason = match waiting.reason {
                 registry::WaitReason::EarlierStatement(first) => {
@@ -36,7 +36,7 @@ impl StatementService {
                 }
                 registry::WaitReason::PoolPaused => WaitReason::PoolPaused,
                 _ if defect.is_some() => WaitReason::SparkUnreachable,
-                _ if self.is_endpoint_unreachable(registry, job) => WaitReason::SparkUnreachable,
+                _ if self.is_server_unreachable(registry, job) => WaitReason::SparkUnreachable,
                 registry::WaitReason::Slot => WaitReason::Slot,
                 registry::WaitReason::PoolLimit => WaitReason::PoolLimit,
                 registry::WaitReason::SessionStarting => WaitReason::SessionStarting,
@@ -54,7 +54,7 @@ impl StatementService {
                 WaitReason::SessionStarting => it.is_parked(),
                 // Another server is of no use to a session that has all slots of its own.
                 WaitReason::Slot => it.session_id.parse().is_ok_and(|id| {
-                    registry.counts(&id).running < registry.slots_taken(&it.endpoint).into()
+                    registry.counts(&id).running < registry.slots_taken(&it.server).into()
                 }),
                 _ => false,
             };
@@ -91,7 +91,7 @@ impl StatementService {
         let group = GroupLoad::read(
             registry,
             &options.config,
-            &options.endpoints,
+            &options.servers,
             name,
             registry.clock_ms().max(crate::clock::now_ms()),
         )
@@ -132,7 +132,7 @@ impl StatementService {
     ) -> Option<WaitingFor> {
         let operation = self
             .servers
-            .spark_operation(&statement.endpoint, &statement.operation_id)?;
+            .spark_operation(&statement.server, &statement.operation_id)?;
         let wait = operation.waits_for.as_ref()?;
         let jobs = registry.jobs_of_operations(&wait.operations);
         Some(WaitingFor {
@@ -152,7 +152,7 @@ impl StatementService {
     ) -> Option<WaitingFor> {
         let operation = self
             .servers
-            .spark_operation(&statement.endpoint, &statement.operation_id)?;
+            .spark_operation(&statement.server, &statement.operation_id)?;
         let wait = operation.core_wait.as_ref()?;
         let jobs = registry.jobs_of_operations(&wait.holders);
         let message = match wait.spared_work.join(", ").as_str() {
@@ -180,10 +180,10 @@ impl StatementService {
         let has_tasks = |operation_id: &str| {
             let operation = self
                 .servers
-                .spark_operation(&statement.endpoint, operation_id);
+                .spark_operation(&statement.server, operation_id);
             operation.is_some_and(|operation| operation.running_tasks > 0)
         };
-        let kept = registry.kept_slots(&statement.endpoint);
+        let kept = registry.kept_slots(&statement.server);
         let job_ids = job_ids(kept.filter(|kept| has_tasks(&kept.operation_id)));
         let waits = !job_ids.is_empty() && !has_tasks(&statement.operation_id);
         waits.then(|| WaitingFor {
@@ -194,9 +194,9 @@ impl StatementService {
         })
     }
 
-    /// Whether the node that owns the statement's session cannot reach the session's Spark endpoint. If another node
+    /// Whether the node that owns the statement's session cannot reach the session's Spark server. If another node
     /// is the owner, the answer is what that node has reported to the leader.
-    fn is_endpoint_unreachable(&self, registry: &Registry, job: JobId) -> bool {
+    fn is_server_unreachable(&self, registry: &Registry, job: JobId) -> bool {
         let options = self.core.options();
         let Some(statement) = registry.statement(job) else {
             return false;
@@ -204,12 +204,12 @@ impl StatementService {
         let session = statement.session_id.parse::<SessionId>().ok();
         let session = session.and_then(|id| registry.session(&id));
         let owner = NodeId(session.map_or(0, |session| session.owner_node));
-        let endpoint = statement.endpoint.as_str();
+        let server = statement.server.as_str();
         if owner == options.node_id {
-            return options.endpoints.is_up(endpoint) == Some(false);
+            return options.servers.is_up(server) == Some(false);
         }
         let mut unreachable = self.core.unreachable().into_iter();
-        unreachable.any(|pair| pair.node_id == owner.0 && pair.endpoint == endpoint)
+        unreachable.any(|pair| pair.node_id == owner.0 && pair.server == server)
     }
 }
 
@@ -238,11 +238,11 @@ fn with_kept_slots(registry: &Registry, job: JobId, waiting_for: WaitingFor) -> 
     let Some(statement) = registry.statement(job) else {
         return waiting_for;
     };
-    let kept = registry.kept_slots(&statement.endpoint);
+    let kept = registry.kept_slots(&statement.server);
     let job_ids = match waiting_for.reason() {
         WaitReason::Slot => job_ids(kept),
         WaitReason::PoolLimit => {
-            job_ids(registry.kept_slots_of_pool(&statement.endpoint, &statement.pool))
+            job_ids(registry.kept_slots_of_pool(&statement.server, &statement.pool))
         }
         _ => Vec::new(),
     };

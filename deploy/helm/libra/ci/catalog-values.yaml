@@ -1,4 +1,4 @@
-# Sessions with Spark applications of their own, which share tables on a volume.
+# Sessions with Spark servers of their own, which share tables on a volume.
 launch:
   enabled: true
 metastore:

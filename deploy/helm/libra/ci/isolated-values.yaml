@@ -1,4 +1,4 @@
-# Three coordinators, many tenants: ISOLATED mode, pools, two Spark Connect endpoints with
+# Three coordinators, many tenants: ISOLATED mode, pools, two Spark Connect servers with
 # the same tables in an object store.
 spark:
   remote: ["sc://spark-a.spark.svc:15002", "sc://spark-b.spark.svc:15002"]

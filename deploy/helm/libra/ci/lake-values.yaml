@@ -1,4 +1,4 @@
-# Sessions with Spark applications of their own, and Delta tables in an object store (deploy/docs/lake.md).
+# Sessions with Spark servers of their own, and Delta tables in an object store (deploy/docs/lake.md).
 # The Secret `lake` has the store's keys as `id` and `secret`. Both images need Delta and s3a:
 #
 #   docker build -f deploy/spark/Dockerfile --build-arg PYSPARK_VERSION=4.2.1 --build-arg 'LAKE=delta s3a' \

@@ -1,4 +1,4 @@
-# Sessions with Spark applications of their own, which this Kubernetes runs.
+# Sessions with Spark servers of their own, which this Kubernetes runs.
 launch:
   enabled: true
   serverGroups:

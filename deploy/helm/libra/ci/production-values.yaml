@@ -1,4 +1,4 @@
-# Five coordinators over zones, with a secret endpoint, narrow networks and a Prometheus operator.
+# Five coordinators over zones, with a secret server address, narrow networks and a Prometheus operator.
 replicas: 5
 fullnameOverride: libra-prod
 clusterName: prod

@@ -5,7 +5,7 @@
 {{- fail "launch.serverGroups.default takes the place of spark.remote: leave out one, or give the server group another name" }}
 {{- end }}
 {{- if not (or .Values.spark.remote .Values.spark.remoteSecret.name .Values.launch.enabled) }}
-{{- fail "spark.remote: at least one Spark Connect endpoint, such as [\"sc://spark-connect:15002\"], or spark.remoteSecret.name" }}
+{{- fail "spark.remote: at least one Spark Connect server, such as [\"sc://spark-connect:15002\"], or spark.remoteSecret.name" }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

@@ -87,16 +87,16 @@ impl Step<'_> {
         let session = self.session(&command.session_id)?;
         let settings = self.registry.records.settings.unwrap_or_default();
         let limit = settings.streaming_queries.into();
-        let (endpoint, user) = (session.endpoint.as_str(), command.user.as_str());
+        let (server, user) = (session.server.as_str(), command.user.as_str());
         let need = Need {
             code: RejectionCode::TooManyStreamingQueries,
-            subject: endpoint,
+            subject: server,
             user,
             limit,
-            taken: self.registry.streaming_queries(endpoint),
+            taken: self.registry.streaming_queries(server),
             amount: 1,
         };
-        self.check_limit(&need, || self.registry.streaming_queries_of(user, endpoint))
+        self.check_limit(&need, || self.registry.streaming_queries_of(user, server))
     }
 
     /// Whether an operation has ended without reaching Spark, because its client lost the connection first. The client
@@ -222,19 +222,19 @@ impl Step<'_> {
         node.is_none_or(|node| node.boot_id != connection.boot_id || !node.state().is_up())
     }
 
-    /// The client sessions that run in the application of the session `host`: the id and the epoch of each.
+    /// The client sessions that run on the server of the session `host`: the id and the epoch of each.
     pub(super) fn guests(&self, host: &str) -> Vec<(String, u64)> {
-        let Ok(endpoint) = self.session(host).map(|session| &session.endpoint) else {
+        let Ok(server) = self.session(host).map(|session| &session.server) else {
             return Vec::new();
         };
-        let guests = self.registry.live_sessions_at(endpoint);
+        let guests = self.registry.live_sessions_at(server);
         let guests = guests.filter(|guest| guest.session_id != host && guest.client.is_some());
         guests
             .map(|guest| (guest.session_id.clone(), guest.epoch))
             .collect()
     }
 
-    /// Fails the client sessions that run in the application of the session `host`, which has ended.
+    /// Fails the client sessions that run on the server of the session `host`, which has ended.
     pub(super) fn fail_guests(&mut self, host: &str, reason: &str) {
         for (session_id, epoch) in self.guests(host) {
             self.fail_guest(session_id, epoch, reason);

@@ -166,7 +166,7 @@ impl Step<'_> {
         let cleanup = CleanupRecord {
             job: job.0,
             session_id: statement.session_id.clone(),
-            endpoint: statement.endpoint.clone(),
+            server: statement.server.clone(),
             pool: statement.pool.clone(),
             operation_id: statement.operation_id.clone(),
             incarnation: Some(incarnation.clone()),
@@ -176,9 +176,9 @@ impl Step<'_> {
         self.session_changed(&id);
     }
 
-    /// Removes all clean-ups of an endpoint whose Spark server is gone. The server's tasks have ended with the server.
-    pub(super) fn drop_cleanups_at(&mut self, endpoint: &str) {
-        let kept = self.registry.kept_slots(endpoint);
+    /// Removes all clean-ups of a Spark server that is gone. The server's tasks have ended with the server.
+    pub(super) fn drop_cleanups_at(&mut self, server: &str) {
+        let kept = self.registry.kept_slots(server);
         let kept = kept.map(|cleanup| (JobId(cleanup.job), cleanup.session_id.clone()));
         let kept: Vec<(JobId, String)> = kept.collect();
         for (job, id) in kept {

@@ -1,15 +1,15 @@
 //! The commands of `libra admin servers`: they add and remove fixed servers, and change shared ones.
 //!
-//! A registry without fixed servers accepts any endpoint that a node names.
+//! A registry without fixed servers accepts any server that a node names.
 
 use std::collections::BTreeSet;
 
-use libra_proto::events::{EndpointChanged, EndpointRemoved, SessionWasReset, event};
+use libra_proto::events::{ServerChanged, ServerRemoved, SessionWasReset, event};
 use libra_proto::registry::{
     AddServers, ChangeServer, FailSession, Rejection, RejectionCode, RelocateSession, ServerRecord,
     SessionState, applied,
 };
-use libra_proto::types::{ErrorClass, parked_endpoint};
+use libra_proto::types::{ErrorClass, parking_name};
 
 use super::sessions::{refuse_ended, replace_spark_session};
 use super::{Outcome, Step, done, malformed};
@@ -38,7 +38,7 @@ impl Step<'_> {
     pub(super) fn change_shared_server(&mut self, command: &ChangeServer) -> Outcome {
         let id = command.id.as_str();
         let present = self.registry.shared_server(id);
-        let present = present.ok_or_else(|| reject(RejectionCode::UnknownEndpoint, id))?;
+        let present = present.ok_or_else(|| reject(RejectionCode::UnknownServer, id))?;
         let draining = command.draining.unwrap_or(present.draining);
         let wanted = ServerRecord {
             slots: command.slots.unwrap_or(present.slots),
@@ -66,7 +66,7 @@ impl Step<'_> {
             .insert(name.clone(), server)
             .is_none();
         self.settings_changed();
-        self.emit(event::Kind::EndpointChanged(EndpointChanged {
+        self.emit(event::Kind::ServerChanged(ServerChanged {
             name,
             slots,
             draining,
@@ -78,20 +78,20 @@ impl Step<'_> {
         let live = self.registry.live_sessions_at(name);
         let live: Vec<(String, u64)> = live.map(|s| (s.session_id.clone(), s.epoch)).collect();
         let running = self.registry.running_statements();
-        let left_behind = running.filter(|it| it.left_behind_in.is_some() && it.endpoint == name);
+        let left_behind = running.filter(|it| it.left_behind_in.is_some() && it.server == name);
         let moved: BTreeSet<String> = left_behind.map(|it| it.session_id.clone()).collect();
         let count = (live.len() + moved.len()) as u64;
         if count > 0 && !force {
-            return Err(over_limit(RejectionCode::EndpointInUse, name, count));
+            return Err(over_limit(RejectionCode::ServerInUse, name, count));
         }
         self.registry.records.servers.remove(name);
         self.settings_changed();
-        self.emit(event::Kind::EndpointRemoved(EndpointRemoved {
+        self.emit(event::Kind::ServerRemoved(ServerRemoved {
             name: name.to_owned(),
         }));
-        let error = format!("its endpoint {name} was removed from the cluster");
+        let error = format!("its server {name} was removed from the cluster");
         for id in moved {
-            self.end_left_behind(&id, &error, |it| it.endpoint == name);
+            self.end_left_behind(&id, &error, |it| it.server == name);
         }
         for (session_id, epoch) in live {
             self.fail_session(&FailSession {
@@ -104,7 +104,7 @@ impl Step<'_> {
         Ok(done(true))
     }
 
-    /// Moves the session to another endpoint, with a new Spark session. Refused while the session has
+    /// Moves the session to another server, with a new Spark session. Refused while the session has
     /// statements or state.
     pub(super) fn relocate_session(&mut self, command: &RelocateSession) -> Outcome {
         let id = command.session_id.as_str();
@@ -122,9 +122,9 @@ impl Step<'_> {
         if command.spark_session_id.is_empty() {
             return Err(malformed("spark_session_id"));
         }
-        self.check_takes_sessions(&command.endpoint, session.group())?;
+        self.check_takes_sessions(&command.server, session.group())?;
         let (now, epoch) = (self.now, session.epoch.saturating_add(1));
-        let reason = format!("moved from {} to {}", session.endpoint, command.endpoint);
+        let reason = format!("moved from {} to {}", session.server, command.server);
         let reset = SessionWasReset {
             session_id: id.to_owned(),
             reason: reason.clone(),
@@ -133,29 +133,25 @@ impl Step<'_> {
         };
         self.emit(event::Kind::SessionReset(reset));
         self.set_session_state(id, SessionState::Starting, |session| {
-            let (next, endpoint) = (&command.spark_session_id, &command.endpoint);
-            replace_spark_session(session, next, reason, endpoint, now);
+            let (next, server) = (&command.spark_session_id, &command.server);
+            replace_spark_session(session, next, reason, server, now);
             session.epoch = epoch;
         });
         self.session(id).cloned().map(applied::Result::Session)
     }
 
-    /// Refuses the command if the endpoint does not accept new sessions of this server group.
-    pub(super) fn check_takes_sessions(
-        &self,
-        endpoint: &str,
-        group: &str,
-    ) -> Result<(), Rejection> {
+    /// Refuses the command if the server does not accept new sessions of this server group.
+    pub(super) fn check_takes_sessions(&self, server: &str, group: &str) -> Result<(), Rejection> {
         let registry = &self.registry;
-        let takes = match registry.server(endpoint) {
-            Some(server) => server.takes_sessions() && server.group() == group,
-            None if endpoint == parked_endpoint(group) => registry.is_elastic(group),
+        let takes = match registry.server(server) {
+            Some(record) => record.takes_sessions() && record.group() == group,
+            None if server == parking_name(group) => registry.is_elastic(group),
             None => registry.fixed_servers().next().is_none(),
         };
         if takes {
             Ok(())
         } else {
-            Err(reject(RejectionCode::UnknownEndpoint, endpoint))
+            Err(reject(RejectionCode::UnknownServer, server))
         }
     }
 }

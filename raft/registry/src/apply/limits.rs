@@ -12,7 +12,7 @@ use crate::state::Registry;
 pub(super) struct Need<'a> {
     /// The refusal if the limit is reached.
     pub(super) code: RejectionCode,
-    /// What the refusal names: a session, a pool or an endpoint.
+    /// What the refusal names: a session, a pool or a server.
     pub(super) subject: &'a str,
     pub(super) user: &'a str,
     pub(super) limit: u64,

@@ -90,7 +90,7 @@ impl Step<'_> {
     fn location_of(&self, owner: &LockOwner) -> Option<String> {
         match owner.server.parse::<BatchId>() {
             Ok(batch) => Some(self.registry.batch(batch)?.location()),
-            Err(_) => Some(self.registry.server(&owner.application_id)?.location()),
+            Err(_) => Some(self.registry.server(&owner.server_id)?.location()),
         }
     }
 

@@ -26,12 +26,12 @@ impl Step<'_> {
             .flat_map(|(_, ids)| ids.iter().cloned())
             .collect();
         let barred = unreachable.iter();
-        let barred = barred.map(|pair| (pair.node_id, pair.endpoint.as_str()));
+        let barred = barred.map(|pair| (pair.node_id, pair.server.as_str()));
         let barred: BTreeSet<(u64, &str)> = barred.collect();
         for id in stranded {
             let placed = self.session(&id).ok().and_then(|session| {
                 place(&load, |node| {
-                    barred.contains(&(node, session.endpoint.as_str()))
+                    barred.contains(&(node, session.server.as_str()))
                 })
             });
             let Some(to) = placed else { return moved };
@@ -56,7 +56,7 @@ impl Step<'_> {
         }
         let reaches = |node: u64| {
             let mut pairs = command.unreachable.iter();
-            !pairs.any(|pair| pair.node_id == node && pair.endpoint == session.endpoint)
+            !pairs.any(|pair| pair.node_id == node && pair.server == session.server)
         };
         let to = match command.to_node {
             0 => self
@@ -64,7 +64,7 @@ impl Step<'_> {
                 .ok_or_else(|| reject(RejectionCode::NoNode, id))?,
             node if reaches(self.up_node(node)?) => node,
             node => {
-                return Err(reject(RejectionCode::EndpointUnreachable, node.to_string()));
+                return Err(reject(RejectionCode::ServerUnreachable, node.to_string()));
             }
         };
         if to != owner {

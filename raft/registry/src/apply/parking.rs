@@ -5,7 +5,7 @@ use libra_proto::registry::{
     Submit, TakeUploads,
 };
 use libra_proto::types::{
-    UPLOAD_OBJECT, group_name, parked_endpoint, session_of_endpoint, stored_group,
+    UPLOAD_OBJECT, group_name, parking_name, session_of_server, stored_group,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -40,16 +40,16 @@ impl Step<'_> {
             };
         });
         if is_parked {
-            self.set_endpoint_of(id, &command.server);
+            self.set_server_of(id, &command.server);
         }
         self.session_changed(id);
         Ok(done(true))
     }
 
-    /// Changes the endpoint of a session that has no Spark session, and of its waiting statements.
-    fn set_endpoint_of(&mut self, id: &str, endpoint: &str) {
+    /// Changes the server of a session that has no Spark session, and of its waiting statements.
+    fn set_server_of(&mut self, id: &str, server: &str) {
         self.registry.update_session(id, |session| {
-            endpoint.clone_into(&mut session.endpoint);
+            server.clone_into(&mut session.server);
             session.epoch = session.epoch.saturating_add(1);
         });
         for job in self.active_jobs(id) {
@@ -58,7 +58,7 @@ impl Step<'_> {
                 .is_ok_and(|it| it.left_behind_in.is_none())
             {
                 self.registry
-                    .update_statement(job, |it| endpoint.clone_into(&mut it.endpoint));
+                    .update_statement(job, |it| server.clone_into(&mut it.server));
                 self.statement_changed(job, id);
             }
         }
@@ -70,20 +70,20 @@ impl Step<'_> {
         let Ok(session) = self.session(id) else {
             return;
         };
-        let endpoint = parked_endpoint(session.group());
+        let server = parking_name(session.group());
         if session.state() != SessionState::Starting {
             let mut reset = reset_of(session, reason);
             if self.registry.is_elastic(session.group()) {
-                reset.endpoint.clone_from(&endpoint);
+                reset.server.clone_from(&server);
             }
             // This cannot fail: the session has not ended, and an elastic group takes parked sessions.
             let _ = self.reset_session(&reset);
         }
         if self
             .session(id)
-            .is_ok_and(|it| it.state().is_live() && it.endpoint != endpoint)
+            .is_ok_and(|it| it.state().is_live() && it.server != server)
         {
-            self.set_endpoint_of(id, &endpoint);
+            self.set_server_of(id, &server);
         }
     }
 
@@ -136,7 +136,7 @@ impl Step<'_> {
             return Ok(false);
         }
         let is_first = session.used_pools.is_empty() && !self.registry.is_busy(&session.session_id);
-        let can_change = session_of_endpoint(&session.endpoint).is_none()
+        let can_change = session_of_server(&session.server).is_none()
             && command.forwarded.is_none()
             && !self.is_default_of_group(&session.session_id)
             && self.registry.is_elastic(wanted);
@@ -215,7 +215,7 @@ impl Step<'_> {
         let session = records
             .sessions
             .get(id)
-            .filter(|it| it.endpoint == parked_endpoint(it.group()));
+            .filter(|it| it.server == parking_name(it.group()));
         let group = session.and_then(|it| records.server_groups.get_mut(it.group()));
         let (Some(group), Some(state)) = (group, records.session_states.get(id)) else {
             return;

@@ -91,7 +91,7 @@ impl Step<'_> {
         let applied_index = backup.applied_index;
         let plan = Plan {
             now: self.now,
-            endpoints: &command.endpoints,
+            servers: &command.servers,
             unreachable: &command.unreachable,
             seed: &command.seed,
         };

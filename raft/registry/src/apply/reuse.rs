@@ -102,14 +102,14 @@ impl Step<'_> {
         let followed_job = equal.map_or(0, |it| it.job);
         let operation_id = statement.operation_id.clone();
         // The session may have left the statement behind on a drained server.
-        let endpoint = self
+        let server = self
             .session(&statement.session_id)
-            .map(|it| it.endpoint.clone())
+            .map(|it| it.server.clone())
             .unwrap_or_default();
         self.registry.update_statement(job, |statement| {
             statement.waits_again = true;
             statement.replicas.clear();
-            statement.endpoint = endpoint;
+            statement.server = server;
             if statement.left_behind_in.take().is_some() {
                 statement.spark_session_id.clear();
             }

@@ -12,7 +12,7 @@ use libra_proto::registry::{
     ServerGroupSample, ServerKind, ServerRecord, ServerState,
 };
 use libra_proto::types::{
-    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, ServerGroupName, parked_endpoint,
+    Change, DEFAULT_GROUP, ErrorClass, JobId, MAX_FAILED_STARTS, ServerGroupName, parking_name,
     stored_group,
 };
 
@@ -107,17 +107,17 @@ impl Step<'_> {
         let pools = self.registry.pools().filter(|it| it.server_group == name);
         let pools: Vec<String> = pools.map(|it| it.name.clone()).collect();
         // The group `default` keeps its fixed servers.
-        let stays = |endpoint: &str| {
+        let stays = |server: &str| {
             name == DEFAULT_GROUP
                 && self
                     .registry
-                    .server(endpoint)
+                    .server(server)
                     .is_some_and(ServerRecord::is_fixed)
         };
         let sessions = self
             .registry
             .live_sessions()
-            .filter(|it| it.group() == name && !stays(&it.endpoint));
+            .filter(|it| it.group() == name && !stays(&it.server));
         let sessions: Vec<String> = sessions.map(|it| it.session_id.clone()).collect();
         if !pools.is_empty() || sessions.iter().any(|id| self.registry.is_busy(id)) {
             return Err(Rejection {
@@ -278,7 +278,7 @@ impl Step<'_> {
             let streams = self
                 .registry
                 .running_statements()
-                .filter(|it| it.endpoint == id && is_streaming(it));
+                .filter(|it| it.server == id && is_streaming(it));
             for job in streams.map(|it| JobId(it.job)).collect::<Vec<_>>() {
                 self.cancel_one(job);
             }
@@ -300,7 +300,7 @@ impl Step<'_> {
         let sessions = self
             .registry
             .unended_sessions()
-            .filter(|it| it.endpoint == id);
+            .filter(|it| it.server == id);
         let sessions: Vec<String> = sessions.map(|it| it.session_id.clone()).collect();
         self.mark_ending(id, reason, action);
         let loss = format!("the Spark server {id} has ended: {reason}");
@@ -310,12 +310,12 @@ impl Step<'_> {
         let left_behind = self
             .registry
             .running_statements()
-            .filter(|it| it.endpoint == id);
+            .filter(|it| it.server == id);
         for session in left_behind
             .map(|it| it.session_id.clone())
             .collect::<BTreeSet<_>>()
         {
-            self.lose_left_behind(&session, &loss, |it| it.endpoint == id);
+            self.lose_left_behind(&session, &loss, |it| it.server == id);
         }
         self.drop_cleanups_at(id);
         if has_failed {
@@ -359,9 +359,9 @@ impl Step<'_> {
         let message = format!(
             "{count} servers of the server group {name} have failed to start. The last one: {reason}"
         );
-        let parked = parked_endpoint(name);
+        let parked = parking_name(name);
         let waiting = self.registry.active_statements().filter(|it| {
-            it.endpoint == parked && self.registry.pool(&it.pool).is_none_or(|it| !it.paused)
+            it.server == parked && self.registry.pool(&it.pool).is_none_or(|it| !it.paused)
         });
         for job in waiting.map(|it| JobId(it.job)).collect::<Vec<_>>() {
             self.end(

@@ -39,7 +39,7 @@ impl Step<'_> {
         }
         self.update_server(&id, |it| session_id.clone_into(&mut it.session_id));
         self.registry
-            .amend_session(session_id, |session| session.application_id = id);
+            .amend_session(session_id, |session| session.exclusive_server_id = id);
     }
 
     /// Changes a launched server, and raises its revision.
@@ -56,16 +56,16 @@ impl Step<'_> {
         let Ok(session) = self.session(session_id) else {
             return;
         };
-        let id = session.application_id.clone();
+        let id = session.exclusive_server_id.clone();
         if id.is_empty() {
             return;
         }
         // The server's driver ends too. So none of its operations can still run, and none needs a cleanup.
-        let endpoint = session.endpoint.clone();
+        let server = session.server.clone();
         self.fail_guests(session_id, reason);
-        self.drop_cleanups_at(&endpoint);
+        self.drop_cleanups_at(&server);
         self.registry
-            .amend_session(session_id, |session| session.application_id.clear());
+            .amend_session(session_id, |session| session.exclusive_server_id.clear());
         self.mark_ending(&id, reason, ServerAction::Ended);
     }
 
@@ -91,10 +91,10 @@ impl Step<'_> {
 
     pub(super) fn put_server(&mut self, command: &PutServer) -> Outcome {
         let next = command.server.as_deref();
-        let next = next.ok_or_else(|| malformed("application"))?;
+        let next = next.ok_or_else(|| malformed("server"))?;
         let is_alive = matches!(next.state(), ServerState::Starting | ServerState::Ready);
         if next.id.is_empty() || !is_alive || next.is_fixed() {
-            return Err(malformed("application"));
+            return Err(malformed("server"));
         }
         let known = self.registry.records.servers.get(&next.id);
         let is_next = match known {
@@ -184,12 +184,12 @@ impl Step<'_> {
         session_id: &str,
         next: &NextServer,
     ) -> Result<(), Rejection> {
-        if next.application_id.is_empty() || next.spark_session_id.is_empty() {
+        if next.server_id.is_empty() || next.spark_session_id.is_empty() {
             return Err(malformed("next"));
         }
         let session = self.session(session_id)?;
         let (epoch, state) = (session.epoch.saturating_add(1), session.state());
-        let endpoint = session.endpoint.clone();
+        let server = session.server.clone();
         let reset = ResetSession {
             session_id: session_id.to_owned(),
             epoch: session.epoch,
@@ -202,17 +202,17 @@ impl Step<'_> {
         let conf = conf.map(|known| known.conf.clone()).unwrap_or_default();
         let keeps_state = self.session(session_id)?.keeps_state;
         if keeps_state && state != SessionState::Closing {
-            self.continue_statements(&reset, &endpoint);
+            self.continue_statements(&reset, &server);
             self.continue_guests(session_id, &command.reason);
         } else {
             self.end_with_spark_session(&reset);
             self.fail_guests(session_id, &command.reason);
         }
-        self.drop_cleanups_at(&endpoint);
+        self.drop_cleanups_at(&server);
         self.mark_ending(&command.id, &command.reason, action_of(command));
         if state == SessionState::Closing {
             self.registry
-                .amend_session(session_id, |session| session.application_id.clear());
+                .amend_session(session_id, |session| session.exclusive_server_id.clear());
             self.close_now(session_id);
             return Ok(());
         }
@@ -221,7 +221,7 @@ impl Step<'_> {
             reason: reset.reason.clone(),
             old_spark_session_id: reset.old_spark_session_id,
             continues_on: if keeps_state {
-                endpoint.clone()
+                server.clone()
             } else {
                 String::new()
             },
@@ -229,10 +229,10 @@ impl Step<'_> {
         let now = self.now;
         self.set_session_state(session_id, SessionState::Starting, |session| {
             let next = &reset.new_spark_session_id;
-            replace_spark_session(session, next, reset.reason, &endpoint, now);
+            replace_spark_session(session, next, reset.reason, &server, now);
             session.epoch = epoch;
         });
-        let id = next.application_id.clone();
+        let id = next.server_id.clone();
         self.assign_server(session_id, &NewServer { id, conf });
         Ok(())
     }
@@ -243,7 +243,7 @@ impl Step<'_> {
             None => Ok(done(false)),
             Some(known) if known.is_fixed() => {
                 if self.registry.fixed_in(known.group()).count() == 1 {
-                    return Err(reject(RejectionCode::LastEndpoint, id));
+                    return Err(reject(RejectionCode::LastServer, id));
                 }
                 self.remove_fixed_server(id, command.force)
             }

@@ -127,19 +127,19 @@ impl Step<'_> {
         }
     }
 
-    /// Continues the session in another Spark session, which the owner has to open, perhaps on another endpoint.
+    /// Continues the session in another Spark session, which the owner has to open, perhaps on another server.
     pub(super) fn continue_session(&mut self, command: &ResetSession) -> Outcome {
         let id = command.session_id.as_str();
         let session = self.session(id)?;
         if command.is_drain && !self.can_leave(command) {
             return Err(reject(RejectionCode::NotIdle, id));
         }
-        let (from, epoch) = (session.endpoint.clone(), session.epoch.saturating_add(1));
-        let to = if command.endpoint.is_empty() || command.endpoint == from {
+        let (from, epoch) = (session.server.clone(), session.epoch.saturating_add(1));
+        let to = if command.server.is_empty() || command.server == from {
             from.clone()
         } else {
-            self.check_takes_sessions(&command.endpoint, session.group())?;
-            command.endpoint.clone()
+            self.check_takes_sessions(&command.server, session.group())?;
+            command.server.clone()
         };
         self.emit(event::Kind::SessionReset(SessionWasReset {
             session_id: id.to_owned(),
@@ -169,7 +169,7 @@ impl Step<'_> {
         })
     }
 
-    /// Lets the session's statements continue on the endpoint `to`. If the old server is lost, a statement that may have
+    /// Lets the session's statements continue on the server `to`. If the old server is lost, a statement that may have
     /// changed data ends instead, because its outcome is unknown.
     pub(super) fn continue_statements(&mut self, command: &ResetSession, to: &str) {
         let session = self.session(&command.session_id);
@@ -194,7 +194,7 @@ impl Step<'_> {
             }
             let was_sent = !command.is_drain && !command.never_sent.contains(&job.0);
             if runs && was_sent && !may_run_again(statement) {
-                let moves = statement.endpoint != to;
+                let moves = statement.server != to;
                 self.end(job, server_lost(&command.reason));
                 if moves {
                     // The old server does not answer, but may still run the statement.
@@ -206,7 +206,7 @@ impl Step<'_> {
                 statement.has_run_again |= runs && was_sent;
                 statement.waits_again |= runs;
                 statement.replicas.clear();
-                to.clone_into(&mut statement.endpoint);
+                to.clone_into(&mut statement.server);
                 statement.spark_session_id.clear();
             });
             self.statement_changed(job, &command.session_id);
@@ -222,7 +222,7 @@ impl Step<'_> {
         let group = |it: &StatementRecord| {
             let session = self.session(&it.session_id).ok()?;
             let is_shared =
-                session.is_parked() || self.registry.shared_server(&it.endpoint).is_some();
+                session.is_parked() || self.registry.shared_server(&it.server).is_some();
             is_shared.then(|| session.group())
         };
         let repeated = self.registry.running_statements();
@@ -268,7 +268,7 @@ impl Step<'_> {
         else {
             return self.end_left_behind(id, reason, is_lost);
         };
-        let (endpoint, last_change) = (session.endpoint.clone(), self.last_state_change(id));
+        let (server, last_change) = (session.server.clone(), self.last_state_change(id));
         let mut queries = self.active_jobs(id);
         queries.retain(|job| {
             self.statement(*job).is_ok_and(|it| {
@@ -282,7 +282,7 @@ impl Step<'_> {
             self.registry.update_statement(*job, |it| {
                 (it.has_run_again, it.waits_again, it.left_behind_in) = (true, true, None);
                 it.replicas.clear();
-                it.endpoint.clone_from(&endpoint);
+                it.server.clone_from(&server);
                 it.spark_session_id.clear();
             });
             self.statement_changed(*job, id);
@@ -325,7 +325,7 @@ impl Step<'_> {
         !jobs.is_empty()
     }
 
-    /// Continues the client sessions that ran in the application of the session `host`. The host's next application
+    /// Continues the client sessions that ran on the server of the session `host`. The host's next server
     /// takes them over. A client session fails if its state is not kept.
     pub(super) fn continue_guests(&mut self, host: &str, reason: &str) {
         for (session_id, epoch) in self.guests(host) {
@@ -336,13 +336,13 @@ impl Step<'_> {
                 self.fail_guest(session_id, epoch, reason);
                 continue;
             }
-            // This cannot fail: the session is live, and stays on its endpoint.
+            // This cannot fail: the session is live, and stays on its server.
             let _ = self.continue_session(&reset_of(session, reason));
         }
     }
 }
 
-/// The command that gives a session its next Spark session on the same endpoint.
+/// The command that gives a session its next Spark session on the same server.
 pub(super) fn reset_of(session: &SessionRecord, reason: &str) -> ResetSession {
     // `apply` has no random numbers.
     let next = uuid::Uuid::from_u128(xxh3_128(session.spark_session_id.as_bytes()));

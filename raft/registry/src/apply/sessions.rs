@@ -96,21 +96,21 @@ impl Step<'_> {
         if !shared && !is_for_thrift(command) {
             self.check_sessions(command, settings.max_sessions)?;
         }
-        match &command.application {
-            Some(application) => {
-                if self.registry.server(&application.id).is_some() {
-                    return Err(malformed("application"));
+        match &command.new_server {
+            Some(new_server) => {
+                if self.registry.server(&new_server.id).is_some() {
+                    return Err(malformed("new_server"));
                 }
                 if self
                     .registry
-                    .spare_server(group, &application.conf)
+                    .spare_server(group, &new_server.conf)
                     .is_none()
                 {
                     self.check_max_servers(group, 0)?;
                 }
             }
             None if self.is_guest(command) => {}
-            None => self.check_takes_sessions(&command.endpoint, group)?,
+            None => self.check_takes_sessions(&command.server, group)?,
         }
         self.owner_of_new(command)
     }
@@ -185,9 +185,9 @@ impl Step<'_> {
         }
     }
 
-    /// Whether a new client session will run in the application of another session.
+    /// Whether a new client session will run on the server of another session.
     fn is_guest(&self, command: &CreateSession) -> bool {
-        let mut hosts = self.registry.live_sessions_at(&command.endpoint);
+        let mut hosts = self.registry.live_sessions_at(&command.server);
         command.client.is_some() && hosts.next().is_some()
     }
 
@@ -196,7 +196,7 @@ impl Step<'_> {
     fn owner_of_new(&self, command: &CreateSession) -> Result<u64, Rejection> {
         match command.owner_node {
             0 => {
-                let placed = self.registry.placement(&command.endpoint, &[]);
+                let placed = self.registry.placement(&command.server, &[]);
                 let nobody = || reject(RejectionCode::NoNode, command.session_id.as_str());
                 placed.map(|node| node.0).ok_or_else(nobody)
             }
@@ -250,8 +250,8 @@ impl Step<'_> {
             self.registry
                 .amend_session(id, |session| session.lost_state = lost_state);
         }
-        if let Some(application) = &command.application {
-            self.assign_server(id, application);
+        if let Some(new_server) = &command.new_server {
+            self.assign_server(id, new_server);
         }
         let client = command.client.as_ref();
         if let Some(parent) = client.and_then(|client| client.clone_of.as_ref()) {
@@ -269,7 +269,7 @@ impl Step<'_> {
             user: session.user.clone(),
             owner_node: session.owner_node,
             epoch: session.epoch,
-            endpoint: session.endpoint.clone(),
+            server: session.server.clone(),
         };
         self.emit(event::Kind::SessionCreated(created));
     }
@@ -397,14 +397,8 @@ impl Step<'_> {
         } else {
             let (now, reason) = (self.now, command.reason.clone());
             self.set_session_state(&command.session_id, SessionState::Starting, |session| {
-                let endpoint = session.endpoint.clone();
-                replace_spark_session(
-                    session,
-                    &command.new_spark_session_id,
-                    reason,
-                    &endpoint,
-                    now,
-                );
+                let server = session.server.clone();
+                replace_spark_session(session, &command.new_spark_session_id, reason, &server, now);
             });
         }
         Ok(done(true))
@@ -510,7 +504,7 @@ fn begin(session: &mut SessionRecord, command: &CreateSession, mode: Mode, now: 
     }
     session.set_mode(mode);
     session.user.clone_from(&command.user);
-    session.endpoint.clone_from(&command.endpoint);
+    session.server.clone_from(&command.server);
     session
         .spark_session_id
         .clone_from(&command.spark_session_id);
@@ -566,17 +560,17 @@ fn has_found_ui(known: &Incarnation, reported: &Incarnation) -> bool {
     !known.silent_ui.is_empty() && *known == before
 }
 
-/// Gives the session a new Spark session on this endpoint. The owner still has to open the new Spark session.
+/// Gives the session a new Spark session on this server. The owner still has to open the new Spark session.
 pub(super) fn replace_spark_session(
     session: &mut SessionRecord,
     spark_session_id: &str,
     reason: String,
-    endpoint: &str,
+    server: &str,
     now: u64,
 ) {
     let next = spark_session_id.to_owned();
     let old_spark_session_id = std::mem::replace(&mut session.spark_session_id, next);
-    let from = std::mem::replace(&mut session.endpoint, endpoint.to_owned());
+    let from = std::mem::replace(&mut session.server, server.to_owned());
     let kept_state = session.keeps_state;
     if kept_state {
         session.untold_move_ms = now;
@@ -592,7 +586,7 @@ pub(super) fn replace_spark_session(
         kept_state,
         from: if kept_state { from } else { String::new() },
         to: if kept_state {
-            endpoint.to_owned()
+            server.to_owned()
         } else {
             String::new()
         },

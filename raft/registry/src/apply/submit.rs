@@ -251,8 +251,8 @@ impl Step<'_> {
             is_open(session)
                 && !self.waits_for_earlier(command)
                 && (self.starts_stream(command)
-                    || self.registry.has_room(&session.endpoint, &command.pool)
-                        && !self.registry.has_waiting(&session.endpoint)
+                    || self.registry.has_room(&session.server, &command.pool)
+                        && !self.registry.has_waiting(&session.server)
                         && !self.registry.is_room_taken_by_waiting(&command.pool))
         })
     }
@@ -358,7 +358,7 @@ impl Step<'_> {
             idempotency_key: command.idempotency_key.clone(),
             idempotency_body_hash: command.idempotency_body_hash.clone(),
             kind: command.kind.clone(),
-            endpoint: session.endpoint.clone(),
+            server: session.server.clone(),
             traceparent: if_valid_length(&command.traceparent, MAX_TRACEPARENT_BYTES),
             tracestate: if_valid_length(&command.tracestate, MAX_TRACESTATE_BYTES),
             source: command.source().into(),

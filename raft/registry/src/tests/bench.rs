@@ -8,7 +8,7 @@ use libra_proto::types::{Change, JobId, SessionId};
 use super::nodes_bench::register;
 use crate::Registry;
 
-pub(super) const ENDPOINT: &str = "sc://spark:15002";
+pub(super) const SERVER: &str = "sc://spark:15002";
 
 /// The term of all entries.
 pub(super) const TERM: u64 = 1;
@@ -155,7 +155,7 @@ impl Bench {
 
     /// Number of statements of the pool that could start if slots were free.
     pub(super) fn eligible(&self, pool: &str) -> u32 {
-        let demand = self.registry.demand(ENDPOINT);
+        let demand = self.registry.demand(SERVER);
         let found = demand.pools.iter().find(|found| found.name == pool);
         found.map_or(0, |found| found.eligible)
     }
@@ -217,7 +217,7 @@ pub(super) fn create_session(session: &str, spark: &str) -> CreateSession {
     CreateSession {
         session_id: session.to_owned(),
         user: "alice".to_owned(),
-        endpoint: ENDPOINT.to_owned(),
+        server: SERVER.to_owned(),
         owner_node: 1,
         spark_session_id: spark.to_owned(),
         idle_timeout_ms: 5_000,

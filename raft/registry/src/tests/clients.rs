@@ -7,7 +7,7 @@ use libra_proto::types::ErrorClass;
 use super::bench::*;
 use super::nodes_bench::{down, register};
 
-const SERVER: &str = "application/host";
+const EXCLUSIVE_SERVER: &str = "session/host";
 
 fn client_session(session: &str, spark: &str) -> CreateSession {
     CreateSession {
@@ -173,18 +173,18 @@ fn only_a_client_that_was_idle_for_long_makes_room() {
 }
 
 #[test]
-fn guests_of_an_application_end_with_it() {
+fn guests_of_a_server_end_with_it() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(Kind::CreateSession(CreateSession {
-        endpoint: SERVER.to_owned(),
-        application: Some(NewServer {
+        server: EXCLUSIVE_SERVER.to_owned(),
+        new_server: Some(NewServer {
             id: "x".to_owned(),
             ..NewServer::default()
         }),
         ..create_session("host", "spark-host")
     }));
     bench.done(Kind::CreateSession(CreateSession {
-        endpoint: SERVER.to_owned(),
+        server: EXCLUSIVE_SERVER.to_owned(),
         ..client_session("guest", "spark-guest")
     }));
     bench.done(close("host"));

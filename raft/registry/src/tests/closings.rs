@@ -59,7 +59,7 @@ fn a_slot_stays_taken_until_its_tasks_are_gone_whatever_happens_to_the_session()
     bench.done(open("a", 1, "spark-b"));
     bench.done(close("a"));
     bench.done(closed("a", 1));
-    let kept: Vec<u64> = bench.registry.kept_slots(ENDPOINT).map(|c| c.job).collect();
+    let kept: Vec<u64> = bench.registry.kept_slots(SERVER).map(|c| c.job).collect();
     assert_eq!(kept, [job]);
 
     bench.open("b", "spark-c");

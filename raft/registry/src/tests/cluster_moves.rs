@@ -66,7 +66,7 @@ fn boot(step: &Move, registry: &Registry) -> String {
 fn unreachable(step: &Move) -> Vec<Unreachable> {
     let pair = |n: u8| Unreachable {
         node_id: 1 + u64::from((step.pick + n) % 4),
-        endpoint: format!("sc://{}", n % 2),
+        server: format!("sc://{}", n % 2),
     };
     (0..step.pick % 5).map(pair).collect()
 }

@@ -183,17 +183,17 @@ fn a_group_follows_the_level_of_default_unless_it_has_its_own() {
 #[test]
 fn the_server_of_a_user_stays_while_a_client_uses_it() {
     let mut bench = bench(Sharing::ServerPerUser);
-    let endpoint = libra_proto::types::exclusive_endpoint("default@ann");
+    let server = libra_proto::types::exclusive_name("default@ann");
     bench.done(Kind::CreateSession(CreateSession {
-        endpoint: endpoint.clone(),
-        application: Some(NewServer {
+        server: server.clone(),
+        new_server: Some(NewServer {
             id: "x".to_owned(),
             ..NewServer::default()
         }),
         ..create_session("default@ann", "spark-host")
     }));
     bench.done(Kind::CreateSession(CreateSession {
-        endpoint,
+        server,
         client: Some(Box::default()),
         idle_timeout_ms: 0,
         ..create_session("notebook@ann", "spark-guest")

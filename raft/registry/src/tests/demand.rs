@@ -3,7 +3,7 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 use libra_proto::types::{
-    Change, EndpointDemand, EntryState, JobId, PoolDemand, QueueEntry, QueueId,
+    Change, EntryState, JobId, PoolDemand, QueueEntry, QueueId, ServerDemand,
 };
 
 use super::bench::*;
@@ -21,8 +21,8 @@ fn pool(name: &str, running: u32, eligible: u32, max_running: Option<u32>) -> Po
     }
 }
 
-fn demand(taken: u32, pools: Vec<PoolDemand>) -> EndpointDemand {
-    EndpointDemand {
+fn demand(taken: u32, pools: Vec<PoolDemand>) -> ServerDemand {
+    ServerDemand {
         slots: 3,
         taken,
         order: SchedulingMode::Fair,
@@ -43,12 +43,12 @@ fn demand_counts_what_may_start_and_what_holds_a_slot() {
     // Statements of a session that is not open do not count.
     bench.done(create("b", "spark-b"));
     bench.done(submit("b", "b-8"));
-    assert_eq!(bench.registry.demand(ENDPOINT), demand(0, vec![]));
+    assert_eq!(bench.registry.demand(SERVER), demand(0, vec![]));
 
     bench.done(open("a", 1, "spark-a"));
     bench.done(start(&[1]));
     let pools = vec![pool("default", 1, 4, None), pool("narrow", 0, 2, Some(1))];
-    assert_eq!(bench.registry.demand(ENDPOINT), demand(1, pools));
+    assert_eq!(bench.registry.demand(SERVER), demand(1, pools));
 
     bench.done(start(&[6]));
     bench.done(Kind::Finish(Finish {
@@ -57,10 +57,10 @@ fn demand_counts_what_may_start_and_what_holds_a_slot() {
     }));
     let pools = vec![pool("default", 1, 4, None), pool("narrow", 1, 1, Some(1))];
     let clean_ups_hold_slots = demand(2, pools);
-    assert_eq!(bench.registry.demand(ENDPOINT), clean_ups_hold_slots);
+    assert_eq!(bench.registry.demand(SERVER), clean_ups_hold_slots);
     assert_eq!(
-        bench.registry.endpoints_in_use().collect::<Vec<_>>(),
-        [ENDPOINT]
+        bench.registry.servers_in_use().collect::<Vec<_>>(),
+        [SERVER]
     );
     let operations = ["d-1", "d-2", "n-6"].map(str::to_owned);
     let in_spark = bench.registry.jobs_of_operations(&operations);
@@ -68,10 +68,10 @@ fn demand_counts_what_may_start_and_what_holds_a_slot() {
 }
 
 #[test]
-fn endpoints_have_slots_of_their_own() {
+fn servers_have_slots_of_their_own() {
     let mut bench = Bench::with_open_session(1);
     let elsewhere = CreateSession {
-        endpoint: "sc://b:1".to_owned(),
+        server: "sc://b:1".to_owned(),
         ..create_session("b", "spark-b")
     };
     bench.done(Kind::CreateSession(elsewhere));
@@ -82,10 +82,10 @@ fn endpoints_have_slots_of_their_own() {
     let states: Vec<_> = (1..=4).map(|job| bench.state(job).label()).collect();
     assert_eq!(states, ["running", "queued", "running", "queued"]);
     bench.done(ends(3, StatementState::Succeeded));
-    assert_eq!(bench.registry.demand(ENDPOINT).taken, 1);
+    assert_eq!(bench.registry.demand(SERVER).taken, 1);
     assert_eq!(bench.registry.demand("sc://b:1").taken, 0);
-    let busy: Vec<_> = bench.registry.busy_endpoints().collect();
-    assert_eq!(busy, [ENDPOINT], "the other has only a queued statement");
+    let busy: Vec<_> = bench.registry.busy_servers().collect();
+    assert_eq!(busy, [SERVER], "the other has only a queued statement");
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_backlog_is_what_waits_what_holds_and_what_ended_last() {
     assert_eq!(
         place,
         QueueId {
-            endpoint: ENDPOINT.to_owned(),
+            server: SERVER.to_owned(),
             pool: "default".to_owned()
         }
     );

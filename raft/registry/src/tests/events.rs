@@ -54,12 +54,12 @@ fn in_short(kind: &event::Kind) -> String {
         Told::StatementStarted(e) => format!("{} started", e.job_id),
         Told::BatchAccepted(e) => format!("{} accepted", e.batch_id),
         Told::BatchEnded(e) => format!("{} {} {}", e.batch_id, e.state, e.error_class),
-        Told::EndpointChanged(e) => format!(
-            "endpoint {} slots {} draining {} made {}",
+        Told::ServerChanged(e) => format!(
+            "server {} slots {} draining {} made {}",
             e.name, e.slots, e.draining, e.made
         ),
         Told::ServerGroupChanged(e) => format!("{} {}", e.action, e.server),
-        Told::EndpointRemoved(e) => format!("endpoint {} removed", e.name),
+        Told::ServerRemoved(e) => format!("server {} removed", e.name),
         Told::TokenCreated(e) => format!("token {} of {} created", e.id, e.user),
         Told::TokenRevoked(e) => format!("token {} of {} revoked", e.id, e.user),
         Told::GroupChanged(e) => format!(

@@ -1,4 +1,4 @@
-//! Endpoints: seeded once, with slots of their own, drained and removed.
+//! Servers: seeded once, with slots of their own, drained and removed.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
@@ -37,18 +37,18 @@ fn remove(id: &str, force: bool) -> Kind {
     })
 }
 
-fn at(endpoint: &str, create: Kind) -> Kind {
+fn at(server: &str, create: Kind) -> Kind {
     let Kind::CreateSession(create) = create else {
         panic!("{create:?}");
     };
     Kind::CreateSession(CreateSession {
-        endpoint: endpoint.to_owned(),
+        server: server.to_owned(),
         ..create
     })
 }
 
 #[test]
-fn endpoints_are_seeded_only_once() {
+fn servers_are_seeded_only_once() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(seed(&[fixed(OTHER, 0)]));
     let names: Vec<_> = bench.registry.servers().map(|it| &it.id).collect();
@@ -60,8 +60,8 @@ fn endpoints_are_seeded_only_once() {
 #[test]
 fn each_has_its_own_slots_or_those_of_the_settings() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 1)]));
-    assert_eq!(bench.registry.demand(ENDPOINT).slots, 3);
+    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 1)]));
+    assert_eq!(bench.registry.demand(SERVER).slots, 3);
     assert_eq!(bench.registry.demand(OTHER).slots, 1);
     bench.done(at(OTHER, create("a", "spark-a")));
     bench.done(open("a", 1, "spark-a"));
@@ -71,9 +71,7 @@ fn each_has_its_own_slots_or_those_of_the_settings() {
     bench.done(change(OTHER, Some(2), None));
     assert_eq!(
         event_texts(&bench),
-        [format!(
-            "endpoint {OTHER} slots 2 draining false made false"
-        )]
+        [format!("server {OTHER} slots 2 draining false made false")]
     );
     bench.done(start(&[2]));
     assert_eq!(bench.registry.demand(OTHER).taken, 2);
@@ -82,11 +80,11 @@ fn each_has_its_own_slots_or_those_of_the_settings() {
 #[test]
 fn a_drained_one_takes_no_new_sessions() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 0)]));
+    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 0)]));
     bench.open("a", "spark-a");
-    bench.done(change(ENDPOINT, None, Some(true)));
+    bench.done(change(SERVER, None, Some(true)));
     let refusal = bench.refused(create("b", "spark-b"));
-    assert_eq!(refusal.code(), RejectionCode::UnknownEndpoint);
+    assert_eq!(refusal.code(), RejectionCode::UnknownServer);
     bench.done(at(OTHER, create("b", "spark-b")));
     bench.done(submit("a", "op-1"));
 }
@@ -94,31 +92,31 @@ fn a_drained_one_takes_no_new_sessions() {
 #[test]
 fn one_in_use_is_removed_by_force_only_and_the_last_one_never() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 0)]));
+    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 0)]));
     bench.open("a", "spark-a");
-    let refusal = bench.refused(remove(ENDPOINT, false));
+    let refusal = bench.refused(remove(SERVER, false));
     assert_eq!(
         (refusal.code(), refusal.limit),
-        (RejectionCode::EndpointInUse, 1)
+        (RejectionCode::ServerInUse, 1)
     );
-    bench.done(remove(ENDPOINT, true));
+    bench.done(remove(SERVER, true));
     assert_eq!(bench.session("a").state(), SessionState::Failed);
     let refusal = bench.refused(remove(OTHER, true));
-    assert_eq!(refusal.code(), RejectionCode::LastEndpoint);
-    let refusal = bench.refused(change(ENDPOINT, Some(1), None));
-    assert_eq!(refusal.code(), RejectionCode::UnknownEndpoint);
+    assert_eq!(refusal.code(), RejectionCode::LastServer);
+    let refusal = bench.refused(change(SERVER, Some(1), None));
+    assert_eq!(refusal.code(), RejectionCode::UnknownServer);
 }
 
 #[test]
 fn an_idle_session_starts_anew_on_another() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(ENDPOINT, 0), fixed(OTHER, 0)]));
+    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 0)]));
     bench.open("a", "spark-a");
     bench.run("op-1");
     let relocate = Kind::RelocateSession(RelocateSession {
         session_id: "a".to_owned(),
         epoch: 1,
-        endpoint: OTHER.to_owned(),
+        server: OTHER.to_owned(),
         spark_session_id: "spark-b".to_owned(),
     });
     let refusal = bench.refused(relocate.clone());
@@ -126,7 +124,7 @@ fn an_idle_session_starts_anew_on_another() {
     bench.done(ends(1, StatementState::Succeeded));
     bench.done(relocate);
     let session = bench.session("a");
-    assert_eq!((session.endpoint.as_str(), session.epoch), (OTHER, 2));
+    assert_eq!((session.server.as_str(), session.epoch), (OTHER, 2));
     assert_eq!(session.state(), SessionState::Starting);
     assert_eq!(session.resets.len(), 1);
 }
@@ -134,7 +132,7 @@ fn an_idle_session_starts_anew_on_another() {
 #[test]
 fn a_group_with_addresses_has_its_own_servers_and_slots_until_it_is_removed() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(ENDPOINT, 0)]));
+    bench.done(seed(&[fixed(SERVER, 0)]));
     let name = "etl".to_owned();
     let add = seed(&[ServerRecord {
         server_group: name.clone(),
@@ -154,10 +152,10 @@ fn a_group_with_addresses_has_its_own_servers_and_slots_until_it_is_removed() {
     assert_eq!(bench.registry.demand(OTHER).slots, 7);
     assert_eq!(
         bench.code(at(OTHER, create("a", "spark-a"))),
-        RejectionCode::UnknownEndpoint,
+        RejectionCode::UnknownServer,
         "the session is of the group `default`"
     );
-    assert_eq!(bench.code(remove(OTHER, true)), RejectionCode::LastEndpoint);
+    assert_eq!(bench.code(remove(OTHER, true)), RejectionCode::LastServer);
     bench.done(Kind::RemoveServerGroup(RemoveServerGroup { name }));
     assert!(bench.registry.server(OTHER).is_none());
 }

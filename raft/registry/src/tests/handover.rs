@@ -41,7 +41,7 @@ fn running_statements_run_on_and_queued_ones_wait_on() {
     );
     assert_eq!(bench.state(3), StatementState::Queued);
     assert_eq!(bench.eligible("default"), 1);
-    assert_eq!(bench.registry.demand(ENDPOINT).taken, 2);
+    assert_eq!(bench.registry.demand(SERVER).taken, 2);
     // A command of the old owner comes too late.
     assert_eq!(
         bench.code(ends(1, StatementState::Succeeded)),
@@ -61,7 +61,7 @@ fn clean_ups_move_even_with_a_session_that_has_ended() {
     let mut bench = bench();
     bench.run("op-1");
     bench.done(fail("a", 1, "LIBRA_SPARK_UNREACHABLE"));
-    assert_eq!(bench.registry.demand(ENDPOINT).taken, 1);
+    assert_eq!(bench.registry.demand(SERVER).taken, 1);
     bench.done(down(1, "boot-1"));
     let owned: Vec<&str> = bench
         .registry
@@ -73,7 +73,7 @@ fn clean_ups_move_even_with_a_session_that_has_ended() {
     assert_eq!(bench.session("a").state(), SessionState::Failed);
     assert_eq!(bench.code(cleanup_done(1, 1)), RejectionCode::StaleEpoch);
     bench.done(cleanup_done(1, 2));
-    assert_eq!(bench.registry.demand(ENDPOINT).taken, 0);
+    assert_eq!(bench.registry.demand(SERVER).taken, 0);
     // The session has no work left, so it stays.
     bench.done(down(2, "boot-2"));
     assert_eq!(
@@ -173,7 +173,7 @@ fn a_session_goes_to_no_node_that_does_not_reach_its_spark() {
     let give = |id: &str, epoch: u64, to_node: u64, cut_off: &[u64]| {
         let pair = |node: &u64| Unreachable {
             node_id: *node,
-            endpoint: ENDPOINT.to_owned(),
+            server: SERVER.to_owned(),
         };
         command::Kind::MoveSession(MoveSession {
             session_id: id.to_owned(),
@@ -186,13 +186,13 @@ fn a_session_goes_to_no_node_that_does_not_reach_its_spark() {
     let refusal = bench.refused(give("a", 1, 2, &[2]));
     assert_eq!(
         (refusal.code(), refusal.subject.as_str()),
-        (RejectionCode::EndpointUnreachable, "2")
+        (RejectionCode::ServerUnreachable, "2")
     );
     bench.done(give("a", 1, 0, &[2]));
     assert_eq!(bench.session("a").owner_node, 3, "the one that reaches it");
     bench.done(give("b", 1, 0, &[2, 3]));
     assert_eq!(bench.session("b").owner_node, 1, "nobody else reaches it");
-    // The owner cannot reach the endpoint, so the session moves even if that does not improve the balance.
+    // The owner cannot reach the server, so the session moves even if that does not improve the balance.
     bench.done(give("a", 2, 0, &[3]));
     assert_eq!(bench.session("a").owner_node, 2);
     bench.done(give("a", 3, 0, &[2, 3]));
@@ -201,7 +201,7 @@ fn a_session_goes_to_no_node_that_does_not_reach_its_spark() {
         1,
         "however much that one has"
     );
-    // If no node reaches the endpoint, all count as if they did.
+    // If no node reaches the server, all count as if they did.
     bench.done(give("c", 1, 0, &[1, 2, 3]));
     assert_eq!(bench.session("c").owner_node, 2);
 }

@@ -158,10 +158,10 @@ fn a_forgotten_folder_never_gets_an_earlier_version() {
 }
 
 #[test]
-fn an_application_that_was_only_given_up_keeps_its_lock() {
+fn a_server_that_was_only_given_up_keeps_its_lock() {
     let mut bench = bench();
     let owner = LockOwner {
-        application_id: "removed".to_owned(),
+        server_id: "removed".to_owned(),
         locks: vec![publishing()],
         heard_at_ms: bench.now,
         ..LockOwner::default()

@@ -1,6 +1,5 @@
 //! Tests of the registry: first for each kind of command, then with random sequences.
 
-mod applications;
 mod batches;
 mod bench;
 mod clients;
@@ -9,6 +8,7 @@ mod cluster_moves;
 mod default_sessions;
 mod demand;
 mod events;
+mod exclusive_servers;
 mod fixed_servers;
 mod grants;
 mod handover;

@@ -157,8 +157,8 @@ impl Move {
     }
 
     fn some_jobs(&self, registry: &Registry) -> Vec<u64> {
-        let endpoints = registry.index.endpoints.values();
-        let pools = endpoints.flat_map(|endpoint| endpoint.pools.values());
+        let servers = registry.index.servers.values();
+        let pools = servers.flat_map(|server| server.pools.values());
         let heads = pools.flat_map(|usage| usage.eligible.iter().take(8));
         let overdue = registry.overdue(registry.clock_ms() + u64::from(self.later_ms), 3);
         let jobs = heads.chain(&overdue).copied().chain([self.job(registry)]);
@@ -248,7 +248,7 @@ impl Move {
         Kind::CreateSession(CreateSession {
             reopen: self.pick.is_multiple_of(2),
             owner_node: self.owner(registry),
-            endpoint: format!("sc://{}", self.pick % 2),
+            server: format!("sc://{}", self.pick % 2),
             idempotency_key: session_key(&key, &[self.luck % 2]),
             ..create_session(self.session(), &format!("spark-{fresh}"))
         })

@@ -19,15 +19,15 @@ fn spread(nodes: &[u64]) -> Bench {
     ));
     bench.register(nodes);
     for n in 1..=6 {
-        bench.done(create_anywhere(&format!("s{n}"), ENDPOINT));
+        bench.done(create_anywhere(&format!("s{n}"), SERVER));
     }
     bench
 }
 
-fn create_anywhere(session: &str, endpoint: &str) -> Kind {
+fn create_anywhere(session: &str, server: &str) -> Kind {
     Kind::CreateSession(CreateSession {
         owner_node: 0,
-        endpoint: endpoint.to_owned(),
+        server: server.to_owned(),
         ..create_session(session, &format!("spark-{session}"))
     })
 }
@@ -57,16 +57,16 @@ fn new_sessions_go_to_the_emptiest_node_that_is_up() {
     bench.done(drain(1, true));
     assert_eq!(owners(&bench), [2, 2, 3, 3, 2, 3]);
     assert_eq!(
-        bench.registry.placement(ENDPOINT, &[]),
+        bench.registry.placement(SERVER, &[]),
         Some(NodeId(2)),
         "three each, the lowest id"
     );
     let unreachable = [Unreachable {
         node_id: 2,
-        endpoint: ENDPOINT.to_owned(),
+        server: SERVER.to_owned(),
     }];
-    let placed = |endpoint| bench.registry.placement(endpoint, &unreachable);
-    assert_eq!(placed(ENDPOINT), Some(NodeId(3)));
+    let placed = |server| bench.registry.placement(server, &unreachable);
+    assert_eq!(placed(SERVER), Some(NodeId(3)));
     assert_eq!(placed("sc://other"), Some(NodeId(2)));
     let up: Vec<u64> = bench.registry.up_nodes().map(|node| node.node_id).collect();
     assert_eq!(up, [2, 3]);
@@ -103,7 +103,7 @@ fn submits_that_make_their_session_place_it_too() {
 fn an_owner_that_is_named_must_be_up() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     assert_eq!(
-        bench.code(create_anywhere("x", ENDPOINT)),
+        bench.code(create_anywhere("x", SERVER)),
         RejectionCode::NoNode
     );
     // Without registered nodes, any owner is accepted.
@@ -180,7 +180,7 @@ fn sessions_go_only_where_their_spark_is_reached_if_anywhere() {
     assert_eq!(bench.session("z-far").owner_node, 1);
     let pair = |node_id| Unreachable {
         node_id,
-        endpoint: ENDPOINT.to_owned(),
+        server: SERVER.to_owned(),
     };
     let down = |node_id: u64, unreachable| {
         Kind::NodeDown(NodeDown {
@@ -191,7 +191,7 @@ fn sessions_go_only_where_their_spark_is_reached_if_anywhere() {
     };
     bench.done(down(1, vec![pair(3)]));
     assert_eq!(owners(&bench), [2, 2, 3, 2, 2, 3]);
-    assert_eq!(bench.session("z-far").owner_node, 3, "another endpoint");
+    assert_eq!(bench.session("z-far").owner_node, 3, "another server");
     bench.done(down(2, vec![pair(3), pair(9)]));
     assert_eq!(owners(&bench), [3; 6], "nobody reaches it: as if all did");
 }
@@ -229,7 +229,7 @@ fn a_node_that_comes_back_is_up_and_gets_nothing_back() {
         7_000
     );
     assert_eq!(owners(&bench), [2; 6]);
-    bench.done(create_anywhere("s7", ENDPOINT));
+    bench.done(create_anywhere("s7", SERVER));
     assert_eq!(bench.session("s7").owner_node, 1, "it has room");
     // The process was only paused, and registers again.
     bench.done(down(1, "boot-1b"));
@@ -250,7 +250,7 @@ fn while_nobody_is_up_sessions_stay_and_then_they_move() {
         [2, 1, 2, 1, 2, 1],
         "the second fall moved none"
     );
-    let refused = bench.code(create_anywhere("s7", ENDPOINT));
+    let refused = bench.code(create_anywhere("s7", SERVER));
     assert_eq!(refused, RejectionCode::NoNode);
     assert_eq!(bench.code(move_to("s1", 2, 0)), RejectionCode::NoNode);
 

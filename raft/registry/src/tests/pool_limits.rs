@@ -1,4 +1,4 @@
-//! A pool's `maxRunning` with several endpoints.
+//! A pool's `maxRunning` with several servers.
 
 use libra_proto::registry::StatementState::{Queued, Running, Succeeded};
 use libra_proto::registry::command::Kind;
@@ -10,11 +10,11 @@ use crate::WaitReason;
 
 const OTHER: &str = "sc://other:15002";
 
-/// Session `a` on [`ENDPOINT`], and session `b` on [`OTHER`]. Each endpoint has two slots.
+/// Session `a` on [`SERVER`], and session `b` on [`OTHER`]. Each server has two slots.
 fn bench() -> Bench {
     let mut bench = Bench::with_open_session(2);
     bench.done(Kind::CreateSession(CreateSession {
-        endpoint: OTHER.to_owned(),
+        server: OTHER.to_owned(),
         ..create_session("b", "spark-b")
     }));
     bench.done(open("b", 1, "spark-b"));
@@ -29,10 +29,10 @@ impl Bench {
         self.submitted(submit).statement.unwrap().state()
     }
 
-    /// How many statements of `narrow` the arbiters of [`ENDPOINT`] and [`OTHER`] may start.
+    /// How many statements of `narrow` the arbiters of [`SERVER`] and [`OTHER`] may start.
     fn rooms(&self) -> [u32; 2] {
-        [ENDPOINT, OTHER].map(|endpoint| {
-            let pools = self.registry.demand(endpoint).pools;
+        [SERVER, OTHER].map(|server| {
+            let pools = self.registry.demand(server).pools;
             let pool = pools.iter().find(|pool| pool.name == "narrow");
             pool.map_or(0, |it| {
                 it.eligible.min(it.max_running.unwrap() - it.running)
@@ -61,16 +61,16 @@ fn max_running_1_runs_one_statement_in_the_cluster() {
     assert_eq!(bench.registry.spare_slots(OTHER, "narrow"), 0);
     let waiting = bench.registry.waiting([bench.statement(2)]);
     assert_eq!(waiting[&JobId(2)].reason, WaitReason::PoolLimit);
-    assert_eq!(bench.registry.endpoints_waiting_for_pools(), [""; 0]);
+    assert_eq!(bench.registry.servers_waiting_for_pools(), [""; 0]);
 
     bench.done(ends(1, Succeeded));
-    assert_eq!(bench.registry.endpoints_waiting_for_pools(), [OTHER]);
+    assert_eq!(bench.registry.servers_waiting_for_pools(), [OTHER]);
     assert_eq!(bench.in_narrow("a"), Queued, "it does not overtake");
     assert_eq!(bench.jobs(start(&[2, 3])), [2]);
 }
 
 #[test]
-fn endpoints_take_turns_in_a_fair_pool_and_go_by_age_in_a_fifo_pool() {
+fn servers_take_turns_in_a_fair_pool_and_go_by_age_in_a_fifo_pool() {
     for (order, expected) in [
         (SchedulingMode::Fair, [4, 2, 5, 3]),
         (SchedulingMode::Fifo, [2, 3, 4, 5]),
@@ -94,7 +94,7 @@ fn endpoints_take_turns_in_a_fair_pool_and_go_by_age_in_a_fifo_pool() {
 }
 
 #[test]
-fn a_full_endpoint_does_not_starve_and_keeps_no_more_room_than_it_needs() {
+fn a_full_server_does_not_starve_and_keeps_no_more_room_than_it_needs() {
     let mut bench = bench();
     bench.done(submit("b", "fills-1"));
     bench.done(submit("b", "fills-2"));

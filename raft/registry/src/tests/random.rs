@@ -13,7 +13,7 @@ use super::moves::{Move, moves};
 use crate::Registry;
 use crate::records::Records;
 
-/// Taken slots by endpoint, and by endpoint and pool, counted from the records.
+/// Taken slots by server, and by server and pool, counted from the records.
 type Taken = (BTreeMap<String, u32>, BTreeMap<(String, String), u32>);
 
 fn taken(records: &Records) -> Taken {
@@ -21,15 +21,15 @@ fn taken(records: &Records) -> Taken {
         .statements
         .values()
         .filter(|s| s.state() == StatementState::Running);
-    let running = running.map(|s| (s.endpoint.clone(), s.pool.clone()));
+    let running = running.map(|s| (s.server.clone(), s.pool.clone()));
     let kept = records
         .cleanups
         .values()
-        .map(|c| (c.endpoint.clone(), c.pool.clone()));
+        .map(|c| (c.server.clone(), c.pool.clone()));
     let mut taken = Taken::default();
-    for (endpoint, pool) in running.chain(kept) {
-        *taken.0.entry(endpoint.clone()).or_default() += 1;
-        *taken.1.entry((endpoint, pool)).or_default() += 1;
+    for (server, pool) in running.chain(kept) {
+        *taken.0.entry(server.clone()).or_default() += 1;
+        *taken.1.entry((server, pool)).or_default() += 1;
     }
     taken
 }
@@ -38,11 +38,11 @@ fn taken(records: &Records) -> Taken {
 fn check_slots(before: &Records, after: &Records) {
     let slots = after.settings.map_or(0, |settings| settings.slots);
     let (was, is) = (taken(before), taken(after));
-    for (endpoint, n) in &is.0 {
-        let allowed = slots.max(was.0.get(endpoint).copied().unwrap_or(0));
+    for (server, n) in &is.0 {
+        let allowed = slots.max(was.0.get(server).copied().unwrap_or(0));
         assert!(
             *n <= allowed,
-            "{n} slots taken on {endpoint}, {allowed} allowed"
+            "{n} slots taken on {server}, {allowed} allowed"
         );
     }
     for (lane, n) in &is.1 {

@@ -29,7 +29,7 @@ fn bench_of_one_session(slots: u32) -> Bench {
 
 fn bench(slots: u32) -> Bench {
     let mut bench = bench_of_one_session(slots);
-    bench.done(seed(&[ServerRecord::fixed(ENDPOINT)]));
+    bench.done(seed(&[ServerRecord::fixed(SERVER)]));
     bench
 }
 
@@ -49,7 +49,7 @@ fn a_pool_with_a_reserve_starts_at_once_while_others_wait() {
         [Running, Running, Queued]
     );
     assert!(bench.jobs(start(&[3])).is_empty());
-    let pools = bench.registry.demand(ENDPOINT).pools;
+    let pools = bench.registry.demand(SERVER).pools;
     assert_eq!((&*pools[1].name, pools[1].unused_reserve), ("quick", 1));
     assert_eq!(submit_all(&mut bench, ["quick"; 2]), [Running, Queued]);
 }
@@ -67,7 +67,7 @@ fn a_statement_that_is_long_or_cancelled_or_locked_out_is_not_the_reserve() {
         });
         let owner = Some(LockOwner {
             process: "p".to_owned(),
-            server: ENDPOINT.to_owned(),
+            server: SERVER.to_owned(),
             sequence: 1,
             locks: locks.into(),
             ..LockOwner::default()

@@ -33,11 +33,7 @@ pub(super) fn end(parts: u64) -> RestoreEnd {
     RestoreEnd {
         restore_id: ID.to_owned(),
         parts,
-        endpoints: vec![
-            ENDPOINT.to_owned(),
-            "sc://0".to_owned(),
-            "sc://1".to_owned(),
-        ],
+        servers: vec![SERVER.to_owned(), "sc://0".to_owned(), "sc://1".to_owned()],
         seed: vec![9; 16],
         cluster_name: "old".to_owned(),
         ..RestoreEnd::default()
@@ -171,7 +167,7 @@ fn sessions_live_again_and_what_had_no_end_gets_one() {
     // Statements that ran may still run, so they keep their slots until they are cleaned up.
     let kept: Vec<u64> = new.registry.cleanups_of(&sid("a")).map(|c| c.job).collect();
     assert_eq!(kept, [2, 3]);
-    assert_eq!(new.registry.demand(ENDPOINT).taken, 2);
+    assert_eq!(new.registry.demand(SERVER).taken, 2);
     let owned = new.registry.settings().unwrap();
     assert_eq!((owned.version, owned.slots), (2, 2), "the file's settings");
     assert!(new.events.iter().any(|event| matches!(
@@ -188,23 +184,23 @@ fn sessions_live_again_and_what_had_no_end_gets_one() {
 }
 
 #[test]
-fn sessions_of_an_endpoint_that_is_not_there_go_to_another() {
+fn sessions_of_a_server_that_is_not_there_go_to_another() {
     let old = old();
     let mut new = fresh(Mode::Isolated);
     let elsewhere = RestoreEnd {
-        endpoints: vec!["sc://new:1".to_owned()],
+        servers: vec!["sc://new:1".to_owned()],
         unreachable: vec![Unreachable {
             node_id: 1,
-            endpoint: "sc://new:1".to_owned(),
+            server: "sc://new:1".to_owned(),
         }],
         ..end(0)
     };
     restore(&mut new, &records(&old), elsewhere);
     for id in ["a", "starting"] {
-        assert_eq!(new.session(id).endpoint, "sc://new:1");
+        assert_eq!(new.session(id).server, "sc://new:1");
         assert_eq!(new.session(id).owner_node, 8, "the one that reaches it");
     }
-    assert_eq!(new.statement(1).endpoint, ENDPOINT, "it ran there");
+    assert_eq!(new.statement(1).server, SERVER, "it ran there");
     assert_eq!(
         new.registry.cleanups_of(&sid("a")).count(),
         0,
@@ -213,11 +209,11 @@ fn sessions_of_an_endpoint_that_is_not_there_go_to_another() {
 
     let mut same = fresh(Mode::Isolated);
     let all_stay = RestoreEnd {
-        endpoints: Vec::new(),
+        servers: Vec::new(),
         ..end(0)
     };
     restore(&mut same, &records(&old), all_stay);
-    assert_eq!(same.session("a").endpoint, ENDPOINT);
+    assert_eq!(same.session("a").server, SERVER);
 }
 
 #[test]

@@ -126,7 +126,7 @@ fn followers_take_no_slot_and_one_of_them_runs_if_the_first_query_leaves_no_resu
         for job in 2..=4 {
             skip(&mut bench, job, "key", 1);
         }
-        assert_eq!(bench.registry.slots_taken(ENDPOINT), 1);
+        assert_eq!(bench.registry.slots_taken(SERVER), 1);
         assert!(bench.jobs(start(&[2])).is_empty());
         bench.done(cancel(4));
         assert_eq!((bench.state(1), bench.state(4)), (Running, Cancelled));

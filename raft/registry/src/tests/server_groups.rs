@@ -81,9 +81,9 @@ fn lose(id: &str) -> Kind {
     })
 }
 
-fn in_bi(id: &str, endpoint: &str) -> CreateSession {
+fn in_bi(id: &str, server: &str) -> CreateSession {
     CreateSession {
-        endpoint: endpoint.to_owned(),
+        server: server.to_owned(),
         server_group: "bi".to_owned(),
         ..create_session(id, &format!("spark-{id}"))
     }
@@ -149,7 +149,7 @@ impl Bench {
             epoch: session.epoch,
             old_spark_session_id: session.spark_session_id.clone(),
             new_spark_session_id: format!("{id} on {to}"),
-            endpoint: to.to_owned(),
+            server: to.to_owned(),
             is_drain: true,
             left_behind: left_behind.to_vec(),
             ..ResetSession::default()
@@ -236,7 +236,7 @@ fn a_server_ends_only_without_sessions_statements_and_locks() {
     bench.done(scale(ServerAction::Drained, "bi-1"));
     assert_eq!(
         bench.code(Kind::CreateSession(in_bi("b", "bi-1"))),
-        RejectionCode::UnknownEndpoint
+        RejectionCode::UnknownServer
     );
     let end = || scale(ServerAction::Ended, "bi-1");
     assert_eq!(bench.code(end()), RejectionCode::NotIdle);
@@ -386,10 +386,10 @@ fn a_session_stays_in_the_group_of_its_first_pool() {
     bench.open("b", "spark-b");
     assert_eq!(
         bench.code(bench.placing("b", "bi-1")),
-        RejectionCode::UnknownEndpoint
+        RejectionCode::UnknownServer
     );
     let job = bench.report("a", true);
-    assert_eq!(bench.statement(job).endpoint, PARKED);
+    assert_eq!(bench.statement(job).server, PARKED);
     assert_eq!(
         bench.code(submit("a", "other")),
         RejectionCode::OtherServerGroup
@@ -529,15 +529,15 @@ fn an_exclusive_group_refuses_sessions_beyond_max() {
     let create = |id: &str| {
         Kind::CreateSession(CreateSession {
             server_group: "etl".to_owned(),
-            application: Some(NewServer {
+            new_server: Some(NewServer {
                 id: id.to_owned(),
                 ..NewServer::default()
             }),
-            ..in_bi(id, &format!("application/{id}"))
+            ..in_bi(id, &format!("session/{id}"))
         })
     };
     bench.done(create("a"));
-    assert_eq!(bench.registry.slots_of("application/a"), 2);
+    assert_eq!(bench.registry.slots_of("session/a"), 2);
     assert_eq!(bench.code(create("b")), RejectionCode::ServerGroupFull);
 }
 
@@ -573,7 +573,7 @@ fn a_parked_session_that_has_ended_tells_its_user_of_the_loss() {
     bench.hand_over("a", PARKED, &[]);
     let plan = Plan {
         now: bench.now,
-        endpoints: &[],
+        servers: &[],
         unreachable: &[],
         seed: &[7; 16],
     };
@@ -604,7 +604,7 @@ fn a_client_whose_pool_is_removed_goes_on_in_its_group() {
         name: "reports".to_owned(),
     }));
     let job = bench.report("a", true);
-    assert_eq!(bench.statement(job).endpoint, PARKED);
+    assert_eq!(bench.statement(job).server, PARKED);
 }
 
 #[test]

@@ -38,10 +38,10 @@ fn note(change: SessionStateChange) -> Kind {
     })
 }
 
-/// Two slots and two endpoints. The state of the session `a` is kept.
+/// Two slots and two servers. The state of the session `a` is kept.
 fn bench() -> Bench {
     let mut bench = Bench::new(libra_proto::registry::Mode::Isolated, 2);
-    bench.done(seed(&[ENDPOINT, OTHER].map(ServerRecord::fixed)));
+    bench.done(seed(&[SERVER, OTHER].map(ServerRecord::fixed)));
     bench.done(create("a", "spark-a"));
     bench.done(Kind::OpenSession(OpenSession {
         session_id: "a".to_owned(),
@@ -60,12 +60,12 @@ fn query(operation: &str) -> Kind {
     })
 }
 
-fn move_to(endpoint: &str) -> ResetSession {
+fn move_to(server: &str) -> ResetSession {
     let Kind::ResetSession(reset) = reset("a", 1, "spark-a", "spark-b") else {
         unreachable!();
     };
     ResetSession {
-        endpoint: endpoint.to_owned(),
+        server: server.to_owned(),
         ..reset
     }
 }
@@ -185,7 +185,7 @@ fn a_lost_server_takes_nothing_with_it_but_the_outcome_of_writes() {
         (session.epoch, session.state()),
         (2, SessionState::Starting)
     );
-    assert_eq!(session.endpoint, OTHER);
+    assert_eq!(session.server, OTHER);
     assert_eq!((session.lost_state, session.untold_reset_ms), (None, 0));
     assert_eq!(numbers(&bench), [1]);
     assert_eq!(bench.error_class(2), "LIBRA_OUTCOME_UNKNOWN");
@@ -277,12 +277,9 @@ fn statements_end_on_a_drained_server_and_new_ones_begin_on_the_next() {
         "it may write"
     );
     bench.done(drain(&[1]));
-    assert_eq!(bench.session("a").endpoint, OTHER);
-    assert_eq!(bench.registry.slots_taken(ENDPOINT), 1);
-    assert_eq!(
-        bench.code(remove_first(false)),
-        RejectionCode::EndpointInUse
-    );
+    assert_eq!(bench.session("a").server, OTHER);
+    assert_eq!(bench.registry.slots_taken(SERVER), 1);
+    assert_eq!(bench.code(remove_first(false)), RejectionCode::ServerInUse);
     bench.done(open_moved("a checkpoint"));
     assert_eq!(
         bench.state(1),
@@ -293,7 +290,7 @@ fn statements_end_on_a_drained_server_and_new_ones_begin_on_the_next() {
         needs_cleanup: true,
         ..finish(1, 2, StatementState::Succeeded)
     }));
-    let kept = bench.registry.kept_slots(ENDPOINT).next().unwrap();
+    let kept = bench.registry.kept_slots(SERVER).next().unwrap();
     assert_eq!(
         kept.incarnation.as_ref().unwrap().spark_session_id,
         "spark-a"
@@ -308,12 +305,12 @@ fn a_read_that_a_drained_server_has_refused_has_not_used_its_second_run() {
     bench.done(open_moved(""));
     assert_eq!(bench.jobs(start(&[1])), [1]);
     let read = bench.statement(1);
-    assert_eq!((read.endpoint.as_str(), read.has_run_again), (OTHER, false));
+    assert_eq!((read.server.as_str(), read.has_run_again), (OTHER, false));
 }
 
 fn remove_first(force: bool) -> Kind {
     Kind::RemoveServer(RemoveServer {
-        id: ENDPOINT.to_owned(),
+        id: SERVER.to_owned(),
         force,
     })
 }

@@ -149,7 +149,7 @@ fn a_drain_leaves_a_session_with_state_where_it_is() {
         Kind::RelocateSession(RelocateSession {
             session_id: "default".to_owned(),
             epoch: 1,
-            endpoint: ENDPOINT.to_owned(),
+            server: SERVER.to_owned(),
             spark_session_id: "next".to_owned(),
         })
     };
@@ -269,13 +269,13 @@ fn three_administrators_change_one_pool_at_once() {
 }
 
 #[test]
-fn a_drain_and_new_slots_of_one_endpoint_both_count() {
+fn a_drain_and_new_slots_of_one_server_both_count() {
     let mut bench = shared();
     bench.done(seed(&[ServerRecord::fixed("sc://s:1")]));
     bench.done(change("sc://s:1", Some(20), None));
     bench.done(change("sc://s:1", None, Some(true)));
-    let endpoint = bench.registry.server("sc://s:1").unwrap();
-    assert_eq!((endpoint.slots, endpoint.draining), (20, true));
+    let server = bench.registry.server("sc://s:1").unwrap();
+    assert_eq!((server.slots, server.draining), (20, true));
 }
 
 fn keyed(operation: &str, code: &str, only_reads: bool) -> Submit {

@@ -23,7 +23,7 @@ fn it_starts_at_once_when_there_is_room() {
         (1_500, 1_500)
     );
     assert_eq!(statement.spark_session_id, "spark-a");
-    assert_eq!(statement.endpoint, ENDPOINT);
+    assert_eq!(statement.server, SERVER);
     assert_eq!(
         bench.changes,
         [

@@ -34,5 +34,5 @@ fn without_the_referee_more_runs_than_there_are_slots() {
     assert!(bench.jobs(start(&[2, 3])).is_empty());
     turn_off(&[Safety::SlotReferee]);
     assert_eq!(bench.jobs(start(&[2])), [2]);
-    assert_eq!(bench.registry.demand(ENDPOINT).taken, 2);
+    assert_eq!(bench.registry.demand(SERVER).taken, 2);
 }

@@ -40,7 +40,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Three nodes in SHARED mode on this Spark endpoint.
+    /// Three nodes in SHARED mode on this Spark server.
     #[must_use]
     pub fn on(spark: &str) -> ClusterBuilder {
         ClusterBuilder::on(spark)

@@ -95,7 +95,7 @@ impl Scenario for Cancel {
                     quiet: true,
                     ..ProcessOptions::default()
                 };
-                let libra = Libra::on(&relay.endpoint()).process_options(quiet);
+                let libra = Libra::on(&relay.address()).process_options(quiet);
                 Some(libra.start().await?)
             }
             (Some(_), _) | (None, None) => None,

@@ -53,7 +53,7 @@ impl Relay {
 
     /// Value for Libra's setting `spark.remote`.
     #[must_use]
-    pub(super) fn endpoint(&self) -> String {
+    pub(super) fn address(&self) -> String {
         format!("sc://{}", self.address)
     }
 

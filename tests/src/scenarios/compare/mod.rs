@@ -225,11 +225,11 @@ impl Servers {
     async fn restart_coordinators(&mut self, check: Check) -> Result<PathBuf> {
         self.nodes.clear();
         let mut nodes = Vec::new();
-        let endpoints = self.with_plugin.each_ref().map(SparkServer::endpoint);
+        let addresses = self.with_plugin.each_ref().map(SparkServer::address);
         // Servers that share tables must be in one cluster.
         let remotes = match check {
-            Check::Pairs | Check::Reads | Check::Reuse => vec![endpoints.join(",")],
-            Check::Writes | Check::Rights | Check::Moves => endpoints.into(),
+            Check::Pairs | Check::Reads | Check::Reuse => vec![addresses.join(",")],
+            Check::Writes | Check::Rights | Check::Moves => addresses.into(),
         };
         for remote in remotes {
             let node = Libra::on(&remote)
@@ -260,7 +260,7 @@ impl Servers {
             "folder": self.folder.path(),
             "sparkHome": std::env::var("SPARK_HOME")?,
             "allWritersUsePlugin": self.all_writers_use_plugin,
-            "plain": self.plain.endpoint(),
+            "plain": self.plain.address(),
             "libra": libra_binary()?,
             "nodes": nodes,
         });

@@ -106,7 +106,7 @@ class Setup:
         self.folder = "s3a://lake" if self.store else setup["folder"]
         self.jars = Path(setup["sparkHome"]) / "jars"
         self.all_writers_use_plugin = setup["allWritersUsePlugin"]
-        # The endpoint of the Spark server without the plug-in.
+        # The address of the Spark server without the plug-in.
         self.plain = setup["plain"]
         # Two Spark servers with the plug-in. Each has a coordinator, or they share one.
         nodes = [Node(setup["libra"], **node) for node in setup["nodes"]]

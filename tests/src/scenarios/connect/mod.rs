@@ -88,7 +88,7 @@ impl Scenario for Connect {
             .conf("spark.sql.ui.retainedExecutions", "1000000")
             .start()
             .await?;
-        let cluster = Cluster::on(&spark.endpoint())
+        let cluster = Cluster::on(&spark.address())
             // One more is reserved for `interactive`.
             .set("libra.scheduler.slots", SLOTS + 1)
             // Patient timings, because Spark and the notebooks share the processors.

@@ -142,7 +142,7 @@ async fn the_owner_dies(
     report: &mut Report,
 ) -> Result<()> {
     let (_, in_commit) = begin_held(site, ann, "killed", true).await?;
-    let release = format!("locks release {}", site.servers[0].endpoint());
+    let release = format!("locks release {}", site.servers[0].address());
     let refused = site.admin(&format!("{release} --yes")).await?;
     ensure!(refused.err.contains("may still write"), "{refused:?}");
     site.servers[0].kill()?;

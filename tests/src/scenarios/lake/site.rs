@@ -34,7 +34,7 @@ impl Site {
     pub(super) async fn start() -> Result<Self> {
         let lake = Lake::start().await?;
         let (first, second) = try_join(lake.spark().start(), lake.spark().start()).await?;
-        let cluster = Cluster::on(&format!("{},{}", first.endpoint(), second.endpoint()));
+        let cluster = Cluster::on(&format!("{},{}", first.address(), second.address()));
         let mut settings = BTreeMap::from_iter(lake.spark_settings());
         for (key, value) in [
             ("spark.driver.extraClassPath", lake.jars.as_str()),
@@ -45,7 +45,7 @@ impl Site {
         ] {
             settings.insert(key.to_owned(), value.to_owned());
         }
-        let cluster = (lake.metastore.configure_applications(cluster))
+        let cluster = (lake.metastore.configure_exclusive_servers(cluster))
             .set("spark.launch.config", json!(settings))
             .set("spark.server-groups.default.sharing", "per-user");
         let options = ProcessOptions {
@@ -116,7 +116,7 @@ impl User {
                 .await?
                 .rows();
             let port = port[0][1].as_str().context("no port")?;
-            Ok(server.endpoint().ends_with(port).then_some(user))
+            Ok(server.address().ends_with(port).then_some(user))
         })
         .await
     }

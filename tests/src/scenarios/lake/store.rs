@@ -25,7 +25,7 @@ const COUNTED: [(&str, usize); 6] = [
 
 pub(super) async fn requests(site: &Site, report: &mut Report) -> Result<()> {
     let plain = site.lake.spark().without_plugin().start().await?;
-    let plain = Libra::on(&plain.endpoint()).start().await?;
+    let plain = Libra::on(&plain.address()).start().await?;
     let [ann, ben] = &site.users().await?;
     let wanted = count(site, &User::of(&plain, "ann"), "plain").await?;
     let found = count(site, ann, "ours").await?;
@@ -162,7 +162,7 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
     let jar = std::env::var("LIBRA_TEST_CLOUD_COMMITTERS")?;
     let server = || site.lake.spark().class_path(Path::new(&jar)).start();
     let (one, other) = try_join(server(), server()).await?;
-    let node = Libra::on(&format!("{},{}", one.endpoint(), other.endpoint()))
+    let node = Libra::on(&format!("{},{}", one.address(), other.address()))
         .set("spark.server-groups.default.sharing", "per-user")
         .start()
         .await?;

@@ -35,7 +35,7 @@ impl Scenario for Mcp {
             client::install(),
             SparkServer::builder().with_plugin().cores(8).start()
         )?;
-        let mut cluster = Cluster::on(&spark.endpoint())
+        let mut cluster = Cluster::on(&spark.address())
             .set("libra.mcp", "write")
             .set("libra.rights", "on")
             .set("libra.results.inline-bytes", 0)

@@ -54,7 +54,7 @@ impl Scenario for Preemption {
 pub async fn run_script(spark: SparkBuilder, script: &str, arguments: &[String]) -> Result<String> {
     let spark = spark.conf("spark.ui.liveUpdate.period", "0");
     let spark = spark.with_plugin().runs_python().start().await?;
-    let libra = Libra::on(&spark.endpoint()).start().await?;
+    let libra = Libra::on(&spark.address()).start().await?;
     let folder = tempfile::tempdir()?;
     let mut python = Command::from(pyspark()?);
     python

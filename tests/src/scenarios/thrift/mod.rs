@@ -46,7 +46,7 @@ impl Scenario for Thrift {
             .cores(4)
             .start()
             .await?;
-        let mut cluster = Cluster::on(&spark.endpoint())
+        let mut cluster = Cluster::on(&spark.address())
             .profile(Profile::Patient)
             .start()
             .await?;

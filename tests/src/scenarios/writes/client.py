@@ -1,6 +1,6 @@
 """One user of `libra-chaos writes`, with three ways to Libra: `client.py USER POOL SERVER REST CONNECT FLIGHT`.
 
-POOL selects a server group. SERVER is the endpoint on which the user opens all sessions; empty for any server of the
+POOL selects a server group. SERVER is the server on which the user opens all sessions; empty for any server of the
 group. REST, CONNECT and FLIGHT have the addresses of all coordinators, separated by commas.
 
 Each line of standard input is an action with its arguments, such as `["read", "rest", "SELECT 1"]`. The response is a

@@ -33,8 +33,8 @@ pub struct Setup {
 #[derive(Debug)]
 pub(super) struct Place {
     pub(super) pool: &'static str,
-    /// The endpoint of a fixed server. Empty if the pool has only one server.
-    pub(super) endpoint: String,
+    /// The address of a fixed server. Empty if the pool has only one server.
+    pub(super) address: String,
 }
 
 /// All places, and the catalog that they share.
@@ -68,17 +68,17 @@ impl Places {
         let servers = (0..setup.spark_servers)
             .map(|_| configure(server(&metastore, setup.has_plugin)).start());
         let servers = try_join_all(servers).await?;
-        let endpoints = Vec::from_iter(servers.iter().map(SparkServer::endpoint));
-        let mut builder = Cluster::on(&endpoints.join(","));
+        let addresses = Vec::from_iter(servers.iter().map(SparkServer::address));
+        let mut builder = Cluster::on(&addresses.join(","));
         if setup.has_launched_server {
             builder = with_launched_server(builder, &metastore, setup.has_plugin);
         }
         let cluster = start_cluster(builder, setup.coordinators).await?;
-        let fixed = |endpoint| Place {
+        let fixed = |address| Place {
             pool: "default",
-            endpoint,
+            address,
         };
-        let mut all = Vec::from_iter(endpoints.into_iter().map(fixed));
+        let mut all = Vec::from_iter(addresses.into_iter().map(fixed));
         if setup.has_launched_server {
             all.push(launched_place(&cluster).await?);
         }
@@ -124,7 +124,7 @@ fn with_launched_server(
         r#"{{"spark.driver.memory": "1g", "spark.libra.allWritersUsePlugin": "{all_writers_use_plugin}"}}"#
     );
     metastore
-        .configure_applications(builder)
+        .configure_exclusive_servers(builder)
         .set("spark.launch.config", config)
 }
 
@@ -146,6 +146,6 @@ async fn launched_place(cluster: &Cluster) -> Result<Place> {
     ensure!(first.state == State::Succeeded, "{:?}", first.error);
     Ok(Place {
         pool: LAUNCHED,
-        endpoint: String::new(),
+        address: String::new(),
     })
 }

@@ -74,7 +74,7 @@ impl User {
         };
         let mut process = Command::from(pyspark()?)
             .arg(script.path())
-            .args([name, place.pool, &place.endpoint])
+            .args([name, place.pool, &place.address])
             .arg(addresses(|node| node.api.base().to_owned()))
             .arg(addresses(|node| format!("127.0.0.1:{}", node.connect())))
             .arg(addresses(|node| format!("127.0.0.1:{}", node.flight())))

@@ -72,7 +72,7 @@ impl Target {
     #[must_use]
     pub fn own(spark: SparkServer) -> Self {
         Self {
-            endpoint: spark.endpoint().replacen("sc://", "http://", 1),
+            endpoint: spark.address().replacen("sc://", "http://", 1),
             server: Server::Own(Box::new(Mutex::new(spark))),
         }
     }

@@ -173,7 +173,7 @@ pub(crate) async fn a_jar_whose_main_throws_fails_though_it_leaves_a_thread(
 }
 
 pub(crate) async fn a_livy_statement_sees_the_write_before_it(spark: &SparkServer) -> Result<()> {
-    let node = Libra::on(&spark.endpoint()).start().await?;
+    let node = Libra::on(&spark.address()).start().await?;
     let livy = Api::new(&format!("http://127.0.0.1:{}", node.livy()))?;
     let post = async |path: &str, body: Value| {
         let request = livy.request(Method::POST, path).json(&body);

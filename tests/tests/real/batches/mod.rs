@@ -122,7 +122,7 @@ async fn start_reader() -> Result<SparkServer> {
 
 /// Runs two programs with all kinds of files. One writes a table that the reader has read, and the other one fails.
 async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<()> {
-    let reader = Libra::on(&reader.endpoint()).start().await?;
+    let reader = Libra::on(&reader.address()).start().await?;
     let read = async |sql: &str| {
         let statement = Submit::sql(sql);
         let statement = reader.api.run("default", &statement, TIME_LIMIT).await?;

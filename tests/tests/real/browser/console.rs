@@ -11,7 +11,7 @@ const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 /// Runs a function of `console.py` with one node that runs one statement at a time.
 async fn check_console(function: &str) -> Result<()> {
     let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.endpoint).set("libra.scheduler.slots", 1);
+    let node = Libra::on(&spark.address).set("libra.scheduler.slots", 1);
     let node = node.start().await?;
     browse("console", function, json!({ "nodes": [node.api.base()] })).await
 }
@@ -19,7 +19,7 @@ async fn check_console(function: &str) -> Result<()> {
 #[tokio::test]
 async fn history_survives_restarts() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let mut node = Libra::on(&spark.endpoint).start().await?;
+    let mut node = Libra::on(&spark.address).start().await?;
     let given = json!({ "nodes": [node.api.base()] });
     browse("console", "history_before", given.clone()).await?;
     node.stop().await?;
@@ -98,7 +98,7 @@ async fn batches_of_libra_submit_are_read_and_cancelled() -> Result<()> {
         "import sys, traceback\ntry: 1 / 0\nexcept Exception: traceback.print_exc()\nsys.exit(7)";
     const SLEEPING: &str = "import time\nprint('at work', flush=True)\ntime.sleep(300)";
     let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.endpoint)
+    let node = Libra::on(&spark.address)
         .set("libra.batches.master", "local[1]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
         .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
@@ -130,7 +130,7 @@ async fn batches_of_libra_submit_are_read_and_cancelled() -> Result<()> {
 /// and of an administrator.
 async fn check_console_with_login(function: &str) -> Result<()> {
     let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.endpoint)
+    let node = Libra::on(&spark.address)
         .set("libra.security.authentication", "token")
         .set("libra.bootstrap-token", ADMIN_TOKEN)
         .start()
@@ -165,7 +165,7 @@ async fn admins_open_sparks_own_page() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_page_moves_to_another_node_when_its_own_dies() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let cluster = Cluster::on(&spark.endpoint).start().await?;
+    let cluster = Cluster::on(&spark.address).start().await?;
     let node = cluster.node(1)?;
     let given =
         json!({ "nodes": node_urls(&cluster), "killed": node.api.base(), "group": node.pid() });

@@ -15,7 +15,7 @@ async fn long_a_stuck_lock_is_released_only_after_a_confirmation() -> Result<()>
     let (classes, metastore) = (compile_file_system()?, Metastore::start().await?);
     let spark = on_file_system(metastore.spark(SparkServer::builder()), &classes);
     let mut spark = spark.start().await?;
-    let node = Libra::on(&spark.endpoint()).start().await?;
+    let node = Libra::on(&spark.address()).start().await?;
     let folder = Path::new(&metastore.warehouse()).join("pay");
     let write = kill_spark_in_commit(&node.api, &mut spark, &folder).await?;
     let given = json!({ "nodes": [node.api.base()], "write": write });

@@ -29,7 +29,7 @@ async fn long_all_pages_are_accessible_in_both_themes_and_widths() -> Result<()>
         .with_plugin()
         .start()
         .await?;
-    let node = with_logins(Libra::on(&spark.endpoint()))
+    let node = with_logins(Libra::on(&spark.address()))
         .set("libra.rights", "on")
         .set("libra.scheduler.slots", 2)
         .set("libra.batches.master", "local[1]")

@@ -72,14 +72,14 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
     let (mut dying, other) = tokio::try_join!(start(), start())?;
     let (dead, folder) = (
-        dying.endpoint(),
+        dying.address(),
         Path::new(&metastore.warehouse()).join("pay"),
     );
     let node = Libra::on(&dead).start().await?;
     let api = &node.api;
     let write = kill_spark_in_commit(api, &mut dying, &folder).await?;
     ensure!(has_replaced_files(&folder)?, "the old files are lost");
-    admin(&node, &format!("servers add {}", other.endpoint())).await?;
+    admin(&node, &format!("servers add {}", other.address())).await?;
     let error = api
         .ended(&write, TIME_LIMIT)
         .await?

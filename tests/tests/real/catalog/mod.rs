@@ -91,7 +91,7 @@ async fn a_table_is_created_after_spark_died_while_creating_it(places: &mut Plac
     let spark = places
         .servers
         .iter_mut()
-        .find(|it| it.endpoint().ends_with(port));
+        .find(|it| it.address().ends_with(port));
     let spark = spark.context("no server has the session")?;
     let create = |query: &str| format!("CREATE TABLE repeated USING parquet AS {query}");
     let marker = Marker::new();

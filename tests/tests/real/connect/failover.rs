@@ -24,7 +24,7 @@ async fn start_with_notebook(builder: ClusterBuilder) -> Result<(Cluster, Notebo
 #[tokio::test]
 async fn real_a_query_and_a_write_go_on_when_their_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let (mut cluster, mut reader) = start_with_notebook(Cluster::on(&spark.endpoint)).await?;
+    let (mut cluster, mut reader) = start_with_notebook(Cluster::on(&spark.address)).await?;
     let mut writer = Notebook::at_any(&cluster, &[1, 2, 3])?;
     let (read, written) = (Marker::new(), Marker::new());
     let table = format!("failover_{written}");
@@ -49,7 +49,7 @@ async fn real_a_query_and_a_write_go_on_when_their_coordinator_is_killed() -> Re
 #[tokio::test]
 async fn real_a_download_goes_on_when_its_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let (mut cluster, mut notebook) = start_with_notebook(Cluster::on(&spark.endpoint)).await?;
+    let (mut cluster, mut notebook) = start_with_notebook(Cluster::on(&spark.address)).await?;
     let marker = Marker::new();
     let query = format!(
         "SELECT id, repeat(sha2(CAST(id AS STRING), 256), 16) AS text \
@@ -75,7 +75,7 @@ async fn real_a_download_goes_on_when_its_coordinator_is_killed() -> Result<()> 
 #[tokio::test]
 async fn real_a_query_that_waits_goes_on_when_its_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let builder = Cluster::on(&spark.endpoint).set("libra.scheduler.slots", 1);
+    let builder = Cluster::on(&spark.address).set("libra.scheduler.slots", 1);
     let (mut cluster, mut notebook) = start_with_notebook(builder).await?;
     let slot = occupy_slot(cluster.api(2)?).await?;
     let marker = Marker::new();

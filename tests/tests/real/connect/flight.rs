@@ -129,7 +129,7 @@ async fn check_advertised_locations(node: &Libra) -> Result<()> {
 #[tokio::test]
 async fn real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let builder = Cluster::on(&spark.endpoint).profile(Profile::Patient);
+    let builder = Cluster::on(&spark.address).profile(Profile::Patient);
     let mut cluster = builder
         .set("libra.results.replicas", 3)
         .set("libra.results.max-rows", ROWS)

@@ -53,7 +53,7 @@ fn rows(batches: &[RecordBatch]) -> usize {
 #[tokio::test]
 async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let builder = Libra::on(&spark.endpoint).set("libra.security.authentication", "[token]");
+    let builder = Libra::on(&spark.address).set("libra.security.authentication", "[token]");
     let node = builder.env("LIBRA_BOOTSTRAP_TOKEN", TOKEN).start().await?;
     let mut driver = connect(&node).await?;
     let table = format!("jdbc_{}", Marker::new());
@@ -196,7 +196,7 @@ async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
 #[tokio::test]
 async fn real_flight_refuses_a_wrong_password() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let builder = Libra::on(&spark.endpoint).set("libra.security.authentication", "[token]");
+    let builder = Libra::on(&spark.address).set("libra.security.authentication", "[token]");
     let node = builder.env("LIBRA_BOOTSTRAP_TOKEN", TOKEN).start().await?;
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.flight()))?;
     let mut driver = Driver::new(endpoint.connect().await?);

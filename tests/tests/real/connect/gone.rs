@@ -66,7 +66,7 @@ async fn long_queries_of_dead_notebooks_are_stopped_after_five_minutes() -> Resu
     let spark = SparkServer::builder().cores(4).conf(patient, "1h");
     let spark = spark.start().await?;
     let rest = spark.rest()?;
-    let mut cluster = Cluster::on(&spark.endpoint()).start().await?;
+    let mut cluster = Cluster::on(&spark.address()).start().await?;
     // The first notebook dies alone, the second together with its coordinator.
     let mut notebooks = Vec::new();
     let markers = [Marker::new(), Marker::new()];

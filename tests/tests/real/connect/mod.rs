@@ -35,7 +35,7 @@ const FOR_EVER_MS: u64 = 900_000;
 /// A coordinator with default settings on the shared Spark.
 async fn coordinator() -> Result<(SharedSpark, Libra)> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint).start().await?;
+    let libra = Libra::on(&spark.address).start().await?;
     Ok((spark, libra))
 }
 

@@ -13,7 +13,7 @@ const CURRENT_USER: &str = "spark.sql('SELECT current_user()').first()[0]";
 /// Starts a node with the shared Spark that requires TLS and tokens.
 async fn start_with_tls(certificates: &Certificates) -> Result<Libra> {
     let spark = SharedSpark::find()?;
-    let builder = Libra::on(&spark.endpoint)
+    let builder = Libra::on(&spark.address)
         .set("libra.security.authentication", "token")
         .set("libra.security.pools.high-priority.users", "bob")
         .env("LIBRA_BOOTSTRAP_TOKEN", ADMIN_TOKEN);

@@ -62,7 +62,7 @@ async fn streams(libra: &Libra) -> Result<Vec<Statement>> {
 async fn real_streaming_queries_call_python_and_are_listed_until_they_are_cancelled() -> Result<()>
 {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint)
+    let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)
         .set("libra.limits.streaming-queries", 6)
         .start()

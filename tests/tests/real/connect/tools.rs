@@ -21,7 +21,7 @@ const ROWS: &str = "SELECT id, concat('name-', id) AS name, CAST(id * 1.25 AS de
 #[tokio::test]
 async fn real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let cluster = Cluster::on(&spark.endpoint)
+    let cluster = Cluster::on(&spark.address)
         .profile(Profile::Patient)
         // A request waits only 2 s for a leader, and Superset does not repeat it. So elections keep their usual speed.
         .set("libra.cluster.heartbeat-ms", 100)
@@ -101,7 +101,7 @@ async fn real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> 
 #[tokio::test]
 async fn long_real_superset_acts_for_its_users_without_an_administrators_token() -> Result<()> {
     let spark = SparkServer::builder().with_plugin().start().await?;
-    let node = with_logins(Libra::on(&spark.endpoint()))
+    let node = with_logins(Libra::on(&spark.address()))
         .set("libra.rights", "on")
         .set("libra.security.proxies.superset.users", "alice,bob");
     let node = node.start().await?;

@@ -20,7 +20,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(90);
 
 /// Options of a cluster of three nodes in ISOLATED mode. They are patient, because Spark takes the processors.
 fn three_nodes(spark: &SharedSpark) -> ClusterBuilder {
-    Cluster::on(&spark.endpoint)
+    Cluster::on(&spark.address)
         .isolated(40)
         .profile(Profile::Patient)
 }

@@ -26,7 +26,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(60);
 const MODE: &str = "LIBRA_SESSION_MODE";
 
 fn isolated() -> Result<LibraBuilder> {
-    Ok(Libra::on(&SharedSpark::find()?.endpoint).env(MODE, "ISOLATED"))
+    Ok(Libra::on(&SharedSpark::find()?.address).env(MODE, "ISOLATED"))
 }
 
 /// Runs one statement, which must succeed.

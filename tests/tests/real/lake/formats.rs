@@ -35,7 +35,7 @@ async fn start_with_rights(node: LibraBuilder) -> Result<(Libra, String)> {
 async fn real_each_command_of_delta_and_iceberg_needs_its_right() -> Result<()> {
     let lake = Lake::start().await?;
     let spark = quick_spark(&lake).start().await?;
-    let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
+    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
     let arguments = [tokens.as_str(), "iceberg", "parquet", "delta"];
     run_users("real/lake/rights.py", &node, &arguments).await
 }
@@ -44,7 +44,7 @@ async fn real_each_command_of_delta_and_iceberg_needs_its_right() -> Result<()> 
 async fn real_pipelines_and_streams_on_delta_and_iceberg_run_as_their_user() -> Result<()> {
     let lake = Lake::start().await?;
     let spark = quick_spark(&lake).start().await?;
-    let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
+    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
     run_users("real/lake/flows.py", &node, &[&tokens]).await
 }
 
@@ -60,7 +60,7 @@ async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Resul
         // The metastore of the tests has no tables for locks.
         .conf("spark.hadoop.iceberg.engine.hive.lock-enabled", "false");
     let spark = spark.start().await?;
-    let (node, tokens) = start_with_rights(Libra::on(&spark.endpoint())).await?;
+    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
     let arguments = [tokens.as_str(), "iceberg_in_metastore", "parquet"];
     run_users("real/lake/rights.py", &node, &arguments).await?;
     run_users(OWNERS, &node, &[&tokens, "spark_catalog:iceberg"]).await
@@ -78,7 +78,7 @@ async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     ] {
         of_batches.insert(key.to_owned(), value.to_owned());
     }
-    let node = Libra::on(&format!("{},{}", one.endpoint(), other.endpoint()))
+    let node = Libra::on(&format!("{},{}", one.address(), other.address()))
         .set("spark.catalog.metastore", lake.metastore.uri())
         .set("spark.catalog.warehouse", "s3a://lake/warehouse")
         .set("spark.launch.master", "local[2]")

@@ -24,7 +24,7 @@ fn python(variable: &str) -> Result<PathBuf> {
 /// Runs a script with the addresses of all coordinators, while coordinators are killed between two calls.
 async fn run(script: &str, variable: &str) -> Result<()> {
     let spark = SharedSpark::find()?;
-    let cluster = Cluster::on(&spark.endpoint)
+    let cluster = Cluster::on(&spark.address)
         .set("libra.batches.master", "local[2]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
         .start()

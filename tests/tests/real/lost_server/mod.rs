@@ -43,7 +43,7 @@ async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
         spark.conf(stream_time, "1s").start()
     };
     let (mut used, mut other) = try_join(spark(), spark()).await?;
-    let node = Libra::on(&used.endpoint()).set("libra.scheduler.slots", 5);
+    let node = Libra::on(&used.address()).set("libra.scheduler.slots", 5);
     let node = node.start().await?;
 
     let mut command = pyspark()?;
@@ -56,20 +56,20 @@ async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
     let mut users = GroupProcess::start("users", command, &folder.path().join("log"))?;
     until_printed(&mut users, "busy", 1).await?;
 
-    let (admin, endpoint) = (format!("127.0.0.1:{}", node.grpc()), other.endpoint());
-    let endpoints = async |command, name| {
+    let (admin, address) = (format!("127.0.0.1:{}", node.grpc()), other.address());
+    let change_server = async |command, name| {
         let output = libra(&["admin", "--endpoint", &admin, "servers", command, name]).await?;
         output.expect(0).map(drop)
     };
-    let drained = used.endpoint();
-    endpoints("add", &endpoint).await?;
-    endpoints("drain", &drained).await?;
+    let drained = used.address();
+    change_server("add", &address).await?;
+    change_server("drain", &drained).await?;
     until_printed(&mut users, "ready", 1).await?;
-    endpoints("undrain", &drained).await?;
+    change_server("undrain", &drained).await?;
     std::mem::swap(&mut used, &mut other);
     for loss in 1..=losses {
         if loss < losses {
-            until_up(&node, &other.endpoint()).await?;
+            until_up(&node, &other.address()).await?;
             used.kill()?;
         } else {
             used.kill()?;
@@ -90,10 +90,10 @@ async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
     Ok(())
 }
 
-async fn until_up(node: &Libra, endpoint: &str) -> Result<()> {
+async fn until_up(node: &Libra, address: &str) -> Result<()> {
     until("the other server to be known", TIME_LIMIT, || async {
         let health: Value = node.api.get("/actuator/health").await?.json(&[200, 503])?;
-        Ok(health["components"]["spark"]["details"][endpoint] == "UP")
+        Ok(health["components"]["spark"]["details"][address] == "UP")
     })
     .await
 }

@@ -234,9 +234,9 @@ def count(state):
         return len(json.load(answer)["statements"])
 
 
-def endpoints():
+def servers():
     with urllib.request.urlopen(f"{REST}/api/v1/sessions") as answer:
-        return {session["endpoint"] for session in json.load(answer)["sessions"]}
+        return {session["server"] for session in json.load(answer)["sessions"]}
 
 
 def work_during_drain():
@@ -250,7 +250,7 @@ def work_during_drain():
         lambda: spark.sql(gated).collect()[0].id,
         lambda: spark.sql(gated).write.parquet(str(FOLDER / "gated")),
     ]
-    old = endpoints()
+    old = servers()
     with concurrent.futures.ThreadPoolExecutor(len(statements) + 1) as pool:
         results = [pool.submit(statement) for statement in statements]
         while count("running") < len(statements):
@@ -260,7 +260,7 @@ def work_during_drain():
         while not count("queued"):
             time.sleep(0.05)
         print("busy", flush=True)
-        while endpoints() & old:
+        while servers() & old:
             time.sleep(0.05)
         assert rest("SELECT count(*) FROM even") == "5" and queued.result() == 5
         assert not any(result.done() for result in results), results

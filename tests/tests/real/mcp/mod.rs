@@ -11,7 +11,7 @@ const SCRIPT: &str = "real/mcp/tools.py";
 #[tokio::test]
 async fn real_the_tools_of_two_agents_cut_page_refuse_and_write_once() -> Result<()> {
     let spark = SparkServer::builder().with_plugin().start().await?;
-    let node = Libra::on(&spark.endpoint()).set("libra.mcp", "write");
+    let node = Libra::on(&spark.address()).set("libra.mcp", "write");
     run_with_rights(
         node,
         SCRIPT,
@@ -48,7 +48,7 @@ async fn long_real_agents_work_on_servers_of_their_own() -> Result<()> {
 #[tokio::test]
 async fn long_real_no_query_runs_without_the_plug_in() -> Result<()> {
     let spark = SparkServer::builder().start().await?;
-    let node = with_logins(Libra::on(&spark.endpoint())).start().await?;
+    let node = with_logins(Libra::on(&spark.address())).start().await?;
     run_users(
         SCRIPT,
         &node,

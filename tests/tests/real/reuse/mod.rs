@@ -25,7 +25,7 @@ async fn start_at_noon(spark: SparkBuilder) -> Result<SparkServer> {
 
 async fn run_attacks(spark: SparkBuilder, inline_bytes: &str) -> Result<()> {
     let spark = start_at_noon(spark).await?;
-    let node = Libra::on(&spark.endpoint()).set("libra.results.inline-bytes", inline_bytes);
+    let node = Libra::on(&spark.address()).set("libra.results.inline-bytes", inline_bytes);
     run_with_rights(node, "real/reuse/attacks.py", &[]).await?;
     Ok(())
 }
@@ -54,7 +54,7 @@ async fn long_real_an_unknown_extension_prevents_reuse() -> Result<()> {
     // Spark only warns of an extension whose class is missing.
     let spark = SparkServer::builder().conf("spark.sql.extensions", "org.example.Checks");
     let spark = start_at_noon(spark).await?;
-    let node = Libra::on(&spark.endpoint()).start().await?;
+    let node = Libra::on(&spark.address()).start().await?;
     run(
         &node.api,
         "default",
@@ -81,7 +81,7 @@ async fn submit_waiting(api: &Api, session: &str, reason: &str) -> Result<String
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_followers_and_reused_results_outlive_their_coordinators() -> Result<()> {
     let spark = start_at_noon(SparkServer::builder()).await?;
-    let cluster = Cluster::on(&spark.endpoint())
+    let cluster = Cluster::on(&spark.address())
         .isolated(40)
         .profile(Profile::Patient);
     let mut cluster = cluster.start().await?;

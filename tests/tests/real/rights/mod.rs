@@ -12,7 +12,7 @@ pub(crate) const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 /// Runs a script of this folder on a Spark of its own, because the rights hold for the whole server.
 async fn check(script: &str, arguments: &[&str]) -> Result<()> {
     let spark = start_spark().await?;
-    run_with_rights(Libra::on(&spark.endpoint()), script, arguments).await?;
+    run_with_rights(Libra::on(&spark.address()), script, arguments).await?;
     Ok(())
 }
 
@@ -55,7 +55,7 @@ async fn admin(node: &Libra, line: &str) -> Result<String> {
 
 #[tokio::test]
 async fn real_drivers_and_agents_name_their_user_through_a_proxy() -> Result<()> {
-    let node = with_logins(Libra::on(&SharedSpark::find()?.endpoint))
+    let node = with_logins(Libra::on(&SharedSpark::find()?.address))
         .set("libra.security.proxies.hue.users", "*");
     let node = node.start().await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
@@ -71,7 +71,7 @@ async fn real_each_kind_of_statement_needs_its_right() -> Result<()> {
 async fn real_a_reader_cannot_change_what_a_view_means() -> Result<()> {
     let spark = start_spark().await?;
     let node =
-        Libra::on(&spark.endpoint()).set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad");
+        Libra::on(&spark.address()).set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad");
     run_with_rights(node, "real/rights/definitions.py", &[]).await?;
     Ok(())
 }
@@ -86,7 +86,7 @@ async fn real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
         .conf("spark.sql.subquery.maxThreadThreshold", "1")
         .start()
         .await?;
-    let node = Libra::on(&spark.endpoint());
+    let node = Libra::on(&spark.address());
     let (node, tokens) = run_with_rights(node, "real/rights/threads.py", &["turns"]).await?;
     spark.kill()?;
     run_users("real/rights/threads.py", &node, &[&tokens, "killed"]).await
@@ -106,7 +106,7 @@ async fn long_real_paths_and_reuse_follow_hdfs() -> Result<()> {
         .conf("spark.libra.reuseWithExtensions", "org.example.Shapes");
     let spark = spark.start().await?;
     run_with_rights(
-        Libra::on(&spark.endpoint()),
+        Libra::on(&spark.address()),
         "real/rights/on_hdfs.py",
         &[&web],
     )
@@ -125,13 +125,13 @@ async fn real_owners_change_and_each_right_has_its_reasons() -> Result<()> {
         .conf("spark.libra.allWritersUsePlugin", "true")
         .conf("spark.sql.filesourceTableRelationCacheSize", "100");
     let spark = spark.start().await?;
-    let node = Libra::on(&format!("{}/;token=sesame", spark.endpoint()));
+    let node = Libra::on(&format!("{}/;token=sesame", spark.address()));
     let (node, tokens) =
         run_with_rights(node, "real/rights/owners.py", &["spark_catalog:parquet"]).await?;
     run_users(
         "real/rights/reasons.py",
         &node,
-        &[&tokens, &spark.endpoint()],
+        &[&tokens, &spark.address()],
     )
     .await
 }
@@ -139,7 +139,7 @@ async fn real_owners_change_and_each_right_has_its_reasons() -> Result<()> {
 #[tokio::test]
 async fn real_rights_hold_through_all_ports_and_after_a_restore() -> Result<()> {
     let spark = start_spark().await?;
-    let old = Libra::on(&spark.endpoint());
+    let old = Libra::on(&spark.address());
     let (old, tokens) = run_with_rights(old, "real/rights/ports.py", &["5"]).await?;
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("backup").display().to_string();
@@ -147,7 +147,7 @@ async fn real_rights_hold_through_all_ports_and_after_a_restore() -> Result<()> 
     ensure!(said.contains("5 tokens"), "{said}");
     drop(old);
 
-    let new = with_logins(Libra::on(&spark.endpoint())).start().await?;
+    let new = with_logins(Libra::on(&spark.address())).start().await?;
     // The bootstrap token counts a moment after the start.
     until_some("the restore", TIME_LIMIT, || async {
         let said = admin(&new, &format!("restore {file} --yes")).await?;
@@ -161,7 +161,7 @@ async fn real_rights_hold_through_all_ports_and_after_a_restore() -> Result<()> 
 #[tokio::test]
 async fn real_ann_changes_her_team_and_leaves() -> Result<()> {
     let spark = start_spark().await?;
-    let cluster = Cluster::on(&spark.endpoint())
+    let cluster = Cluster::on(&spark.address())
         .profile(Profile::Patient)
         .set("libra.security.authentication", "token")
         .set("libra.security.roles.admin.users", "admins")
@@ -198,14 +198,14 @@ async fn long_real_rights_hold_for_many_revocations_and_reported_statements() ->
 }
 
 #[tokio::test]
-async fn long_real_rights_hold_in_applications_of_sessions() -> Result<()> {
+async fn long_real_rights_hold_in_exclusive_servers() -> Result<()> {
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
     let node = Libra::on("sc://127.0.0.1:1")
         .set("libra.session.mode", "ISOLATED")
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", home)
         .env("SPARK_LOCAL_IP", "127.0.0.1");
-    run_with_rights(node, "real/rights/application.py", &[]).await?;
+    run_with_rights(node, "real/rights/exclusive_server.py", &[]).await?;
     Ok(())
 }
 
@@ -215,7 +215,7 @@ async fn long_real_a_plug_in_for_another_spark_is_named_with_its_cure() -> Resul
     let home = std::env::var("LIBRA_TEST_SPARK_4_1").context("run `tests/run slow`")?;
     let spark = SparkServer::builder().with_plugin();
     let spark = spark.start_in(home.into()).await?;
-    let node = Libra::on(&spark.endpoint()).start().await?;
+    let node = Libra::on(&spark.address()).start().await?;
     let error = until_some("the session to say why", 3 * TIME_LIMIT, || async {
         Ok(node.api.session("default").await?.error)
     });

@@ -13,7 +13,7 @@ const SILENCE_SECONDS: &str = "300";
 async fn long_real_each_client_waits_five_minutes_in_the_queue_and_five_in_spark() -> Result<()> {
     let spark = SparkServer::builder().cores(CORES).with_plugin();
     let spark = spark.start().await?;
-    let node = Libra::on(&spark.endpoint()).set("libra.scheduler.slots", CORES);
+    let node = Libra::on(&spark.address()).set("libra.scheduler.slots", CORES);
     let node = node.start().await?;
     let arguments = [
         &format!("127.0.0.1:{}", node.thrift()),

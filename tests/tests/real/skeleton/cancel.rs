@@ -52,7 +52,7 @@ async fn real_a_running_statement_is_cancelled() -> Result<()> {
 #[tokio::test]
 async fn real_a_queued_statement_that_is_cancelled_never_starts() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint)
+    let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)
         .start()
         .await?;
@@ -90,7 +90,7 @@ async fn real_a_cancelled_insert_has_written_nothing() -> Result<()> {
     let spark = SharedSpark::find()?;
     let line = format!(
         "cancel --short --at-once 3 --latest-ms 2000 --spark {}",
-        spark.endpoint
+        spark.address
     );
     scenarios::run(&line).await?.passed()
 }
@@ -100,7 +100,7 @@ async fn real_a_cancelled_insert_has_written_nothing() -> Result<()> {
 async fn long_real_without_the_plug_in_a_cancelled_jdbc_write_has_an_unknown_outcome() -> Result<()>
 {
     let spark = SparkServer::builder().without_plugin().start().await?;
-    let (node, ui) = (Libra::on(&spark.endpoint()).start().await?, spark.rest()?);
+    let (node, ui) = (Libra::on(&spark.address()).start().await?, spark.rest()?);
     let api = &node.api;
     let submit =
         async |sql: String| anyhow::Ok(api.submit("default", &Submit::sql(sql)).await?.job_id);

@@ -25,7 +25,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(90);
 /// A coordinator with default settings on the shared Spark.
 async fn start_coordinator() -> Result<(SharedSpark, Libra)> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint).start().await?;
+    let libra = Libra::on(&spark.address).start().await?;
     Ok((spark, libra))
 }
 

@@ -14,7 +14,7 @@ const PANIC_FAILPOINT: &str = "session-actor-panic=20*off->1*panic";
 #[tokio::test]
 async fn real_a_panicking_session_actor_comes_back_and_its_statements_go_on() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint)
+    let libra = Libra::on(&spark.address)
         .env("FAILPOINTS", PANIC_FAILPOINT)
         .start()
         .await?;

@@ -59,7 +59,7 @@ fn max_concurrent(statements: &[Statement]) -> Result<i64> {
 
 async fn check_64_statements(slots: u64) -> Result<()> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint)
+    let libra = Libra::on(&spark.address)
         // One slot is reserved for `interactive`.
         .set("libra.scheduler.slots", slots + 1)
         .start()
@@ -121,7 +121,7 @@ async fn real_8_of_64_statements_run_at_once_on_8_slots_in_order() -> Result<()>
 #[tokio::test]
 async fn real_a_result_that_is_cut_frees_its_slot() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint)
+    let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)
         .set("libra.results.max-rows", 10)
         .start()

@@ -17,7 +17,7 @@ async fn real_statements_longer_than_the_stream_end_well_and_run_once() -> Resul
         .conf(STREAM_LIMIT, "2s")
         .start()
         .await?;
-    let libra = Libra::on(&spark.endpoint()).start().await?;
+    let libra = Libra::on(&spark.address()).start().await?;
     let api = &libra.api;
     let limit = Duration::from_secs(120);
 
@@ -61,7 +61,7 @@ async fn real_statements_longer_than_the_stream_end_well_and_run_once() -> Resul
 #[tokio::test]
 async fn long_a_statement_of_over_two_minutes_ends_well_and_runs_once() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.endpoint).start().await?;
+    let libra = Libra::on(&spark.address).start().await?;
     let marker = Marker::new();
     let submit = Submit::sql(marker.sleeping(130_000));
     let ended = libra

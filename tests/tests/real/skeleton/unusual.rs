@@ -26,9 +26,9 @@ async fn check_large_cell(remote: &str, length: usize) -> Result<()> {
 
 #[tokio::test]
 async fn real_a_cell_larger_than_a_message_is_a_result_like_any_other() -> Result<()> {
-    let endpoint = SharedSpark::find()?.endpoint;
+    let address = SharedSpark::find()?.address;
     check_large_cell(
-        &format!("{endpoint}/;grpc_max_message_size=1048576"),
+        &format!("{address}/;grpc_max_message_size=1048576"),
         2_000_000,
     )
     .await
@@ -36,7 +36,7 @@ async fn real_a_cell_larger_than_a_message_is_a_result_like_any_other() -> Resul
 
 #[tokio::test]
 async fn long_real_a_cell_larger_than_the_default_message_is_a_result_too() -> Result<()> {
-    check_large_cell(&SharedSpark::find()?.endpoint, 140_000_000).await
+    check_large_cell(&SharedSpark::find()?.address, 140_000_000).await
 }
 
 /// SQL for a value inside `levels` structs, arrays or maps.

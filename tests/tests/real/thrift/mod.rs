@@ -12,7 +12,7 @@ use crate::rights::{ADMIN_TOKEN, with_logins};
 #[tokio::test]
 async fn real_two_users_work_over_all_transports() -> Result<()> {
     let certificates = Certificates::new(&[]).await?;
-    let mut node = with_logins(Libra::on(&SharedSpark::find()?.endpoint))
+    let mut node = with_logins(Libra::on(&SharedSpark::find()?.address))
         .set("libra.tls.optional", true)
         .set("libra.security.proxies.hue.users", "*")
         .set("libra.results.max-rows", 5_000);
@@ -52,7 +52,7 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
         spark().thrift_server().start(),
         Directory::start()
     )?;
-    let mut node = with_logins(Libra::on(&spark.endpoint())).set("libra.rights", "on");
+    let mut node = with_logins(Libra::on(&spark.address())).set("libra.rights", "on");
     for (key, value) in directory.settings() {
         node = node.set(key, value);
     }
@@ -73,7 +73,7 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
 }
 
 #[tokio::test]
-async fn long_real_the_sessions_of_a_user_share_an_application() -> Result<()> {
+async fn long_real_the_sessions_of_a_user_share_a_server() -> Result<()> {
     let node = with_logins(Libra::on("sc://127.0.0.1:1"))
         .set("libra.session.mode", "ISOLATED")
         .set("libra.session.max-sessions", 4)
@@ -85,7 +85,7 @@ async fn long_real_the_sessions_of_a_user_share_an_application() -> Result<()> {
         .await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
     run_users(
-        "real/thrift/application.py",
+        "real/thrift/exclusive_server.py",
         &node,
         &[&tokens, &node.thrift().to_string()],
     )

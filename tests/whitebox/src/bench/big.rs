@@ -46,7 +46,7 @@ pub async fn run(options: &Options) -> Result<Report> {
             // The driver holds the whole result before it sends the first batch.
             let builder = SparkServer::builder().conf("spark.driver.memory", "4g");
             let builder = builder.conf("spark.driver.maxResultSize", "2g");
-            own.insert(builder.start().await?).endpoint()
+            own.insert(builder.start().await?).address()
         }
     };
     if options.rows > 0 {

@@ -59,7 +59,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         Some(remote) => remote.clone(),
         None => own
             .insert(SparkServer::builder().with_plugin().start().await?)
-            .endpoint(),
+            .address(),
     };
     let rows = options.megabytes * 1_000_000 / ROW_BYTES;
     let cluster = Cluster::on(&remote).nodes(options.nodes);

@@ -199,7 +199,7 @@ fn statement(job: u64, at_ms: u64, random: &mut StdRng) -> StatementRecord {
         started_at_ms: at_ms - ran_ms,
         completed_at_ms: at_ms,
         kind: "sql".to_owned(),
-        endpoint: "stub".to_owned(),
+        server: "stub".to_owned(),
         ..StatementRecord::default()
     }
 }

@@ -4,12 +4,12 @@
 //! **Invariant:** compared values are measured in one run, in turns, on the same server. The report
 //! has the raw measurements of every figure, and the load of the machine.
 
-pub mod applications;
 pub mod batches;
 pub mod big;
 pub mod cluster;
 pub mod connect;
 pub mod console;
+pub mod exclusive_servers;
 pub mod failover;
 pub mod flight;
 pub mod flood;

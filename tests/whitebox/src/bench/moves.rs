@@ -74,7 +74,7 @@ async fn warm_server(metastore: &Metastore) -> Result<SparkServer> {
         .spark(SparkServer::builder().cores(4))
         .start()
         .await?;
-    let direct = Direct::open(&server.endpoint()).await?;
+    let direct = Direct::open(&server.address()).await?;
     direct.run("SHOW TABLES").await?;
     direct.run(QUERY).await?;
     direct.close().await?;
@@ -83,7 +83,7 @@ async fn warm_server(metastore: &Metastore) -> Result<SparkServer> {
 
 /// Returns the statements per second of a new coordinator.
 async fn turn(binary: PathBuf, servers: &[SparkServer], time: Duration) -> Result<f64> {
-    let node = Libra::on(&servers[0].endpoint())
+    let node = Libra::on(&servers[0].address())
         .binary(Some(binary))
         .set("libra.session.mode", "ISOLATED")
         .set("libra.scheduler.slots", SLOTS)
@@ -94,7 +94,7 @@ async fn turn(binary: PathBuf, servers: &[SparkServer], time: Duration) -> Resul
         .collect();
     let view = format!("CREATE TEMPORARY VIEW nap (slept) AS {QUERY}");
     try_join_all(sessions.iter().map(|it| it.run(&view))).await?;
-    let (admin, second) = (format!("127.0.0.1:{}", node.grpc()), servers[1].endpoint());
+    let (admin, second) = (format!("127.0.0.1:{}", node.grpc()), servers[1].address());
     libra(&["admin", "--endpoint", &admin, "servers", "add", &second])
         .await?
         .expect(0)?;

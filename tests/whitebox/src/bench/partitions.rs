@@ -39,7 +39,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     let plain = spark().without_plugin().start().await?;
     let with_plugin = spark().start().await?;
     // The plug-in gets the versions of tables from a coordinator.
-    let _coordinator = Libra::on(&with_plugin.endpoint()).start().await?;
+    let _coordinator = Libra::on(&with_plugin.address()).start().await?;
     let no_lists = spark().without_plugin().conf(KEPT_LISTS, "0");
     let no_lists = no_lists.start().await?;
     let mut sides = Vec::new();
@@ -48,7 +48,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         (PLUG_IN, &with_plugin),
         (NO_LISTS, &no_lists),
     ] {
-        sides.push((name, Direct::open(&server.endpoint()).await?));
+        sides.push((name, Direct::open(&server.address()).await?));
     }
     let create = format!(
         "CREATE TABLE parts USING parquet PARTITIONED BY (day) AS SELECT /*+ REPARTITION(2) */ id, id AS day \

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use libra_actors::ports::ResultPart;
-use libra_actors::spark::{Body, Client, ClientOptions, Endpoint, SparkSession};
+use libra_actors::spark::{Body, Client, ClientOptions, ServerAddress, SparkSession};
 use reqwest::Method;
 use reqwest::header::ACCEPT;
 use uuid::Uuid;
@@ -42,7 +42,7 @@ pub(super) struct Direct {
 
 impl Direct {
     pub(super) async fn open(remote: &str) -> Result<Self> {
-        let client = Client::new(&Endpoint::parse(remote)?, ClientOptions::default())?;
+        let client = Client::new(&ServerAddress::parse(remote)?, ClientOptions::default())?;
         let id = Uuid::new_v4().to_string();
         let incarnation = client.open(&id, &BTreeMap::new()).await?;
         let session = client.session(&incarnation);

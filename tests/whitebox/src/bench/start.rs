@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_actors::spark::{Client, ClientOptions, Endpoint};
+use libra_actors::spark::{Client, ClientOptions, ServerAddress};
 
 use super::process::cpu_seconds;
 use super::report::{Goal, Report};
@@ -60,7 +60,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     let writer = builder(ARCHIVE).start().await?;
     let create =
         "CREATE TABLE sales USING parquet AS SELECT id, string(id % 7) AS shop FROM range(1000)";
-    Direct::open(&writer.endpoint()).await?.run(create).await?;
+    Direct::open(&writer.address()).await?.run(create).await?;
     drop(writer);
     for turn in 1..=options.turns {
         for side in [PLAIN, ARCHIVE, WARM] {
@@ -101,12 +101,12 @@ async fn first_answers(
 ) -> Result<[(&'static str, [f64; 2]); 2]> {
     let pid = server.pid().context("Spark does not run")?;
     let clocks = || anyhow::Ok([launched.elapsed().as_secs_f64(), cpu_seconds(pid)?]);
-    let session = Direct::open(&server.endpoint()).await?;
+    let session = Direct::open(&server.address()).await?;
     session.run("SELECT 1").await?;
     let answered = clocks()?;
     if warms_up {
         let client = Client::new(
-            &Endpoint::parse(&server.endpoint())?,
+            &ServerAddress::parse(&server.address())?,
             ClientOptions::default(),
         )?;
         client.warm_up(1).await?;

@@ -19,7 +19,7 @@ pub async fn run() -> Result<Report> {
         spark().with_plugin().start(),
         spark().thrift_server().start()
     )?;
-    let libra = Libra::on(&spark.endpoint()).start().await?;
+    let libra = Libra::on(&spark.address()).start().await?;
     let mut java = Command::from(HiveDriver::Hive4.java("whitebox/src/bench/Thrift.java")?);
     java.args(
         [

@@ -11,8 +11,8 @@ use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
 use libra_whitebox::bench::{
-    applications, batches, big, cluster, connect, console, failover, flight, flood, history, idle,
-    limits, moves, partitions, queue, reserves, reuse, security, spark, start, thrift,
+    batches, big, cluster, connect, console, exclusive_servers, failover, flight, flood, history,
+    idle, limits, moves, partitions, queue, reserves, reuse, security, spark, start, thrift,
 };
 use tokio::runtime::Builder;
 
@@ -29,8 +29,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Benchmark {
-    /// The first answer of sessions with Spark applications of their own, beside Spark itself.
-    Applications(applications::Options),
+    /// The first answer of sessions with Spark servers of their own, beside Spark itself.
+    ExclusiveServers(exclusive_servers::Options),
     /// Submissions of batches, beside spark-submit, at a master without workers.
     Batches(batches::Options),
     /// The Spark Connect port and Spark itself in turn, on one real server.
@@ -99,7 +99,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         _ => Builder::new_multi_thread(),
     };
     runtime.enable_all().build()?.block_on(match benchmark {
-        Benchmark::Applications(options) => applications::run(options).boxed_local(),
+        Benchmark::ExclusiveServers(options) => exclusive_servers::run(options).boxed_local(),
         Benchmark::Batches(options) => batches::run(options).boxed_local(),
         Benchmark::Big(options) => big::run(options).boxed_local(),
         Benchmark::Cluster(options) => cluster::run(options).boxed_local(),

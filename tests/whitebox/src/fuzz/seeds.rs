@@ -61,7 +61,7 @@ pub(super) fn allocations() -> Vec<Vec<u8>> {
     ])
 }
 
-pub(super) fn endpoints() -> Vec<Vec<u8>> {
+pub(super) fn addresses() -> Vec<Vec<u8>> {
     texts(&[
         "sc://127.0.0.1:15002",
         "sc://host:443/;use_ssl=true;token=abc%20d;user_id=libra;x-header=1",
@@ -166,7 +166,7 @@ fn log() -> Vec<Command> {
     let create = CreateSession {
         session_id: "a".to_owned(),
         user: "alice".to_owned(),
-        endpoint: "sc://a:1".to_owned(),
+        server: "sc://a:1".to_owned(),
         owner_node: 1,
         spark_session_id: "spark".to_owned(),
         reopen: true,

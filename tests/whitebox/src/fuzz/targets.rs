@@ -6,7 +6,7 @@ use std::io::{Seek, SeekFrom, Write};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use libra_actors::spark::Endpoint;
+use libra_actors::spark::ServerAddress;
 use libra_config::{self as config, Config, LoadOptions, Remote, read_allocations};
 use libra_coordinator::fuzz;
 use libra_proto::registry::{Command, SnapshotRecord};
@@ -51,9 +51,9 @@ pub static TARGETS: [Target; 14] = [
         seeds: seeds::allocations,
     },
     Target {
-        name: "endpoint",
-        run: fuzz_endpoint,
-        seeds: seeds::endpoints,
+        name: "address",
+        run: fuzz_address,
+        seeds: seeds::addresses,
     },
     Target {
         name: "ids",
@@ -184,9 +184,9 @@ fn fuzz_allocations(bytes: &[u8]) {
 }
 
 /// A connection string.
-fn fuzz_endpoint(bytes: &[u8]) {
+fn fuzz_address(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    if let Err(error) = Endpoint::parse(&text) {
+    if let Err(error) = ServerAddress::parse(&text) {
         std::hint::black_box(error.to_string());
     }
     parse::<Remote>(&text);

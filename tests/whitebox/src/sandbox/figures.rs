@@ -17,7 +17,7 @@ use tokio::task::yield_now;
 
 use super::{MemoryRegistry, finish, open_session, pool, put_pool, settings, submit};
 
-const ENDPOINT: &str = "sc://spark:15002";
+const SERVER: &str = "sc://spark:15002";
 const POOL: &str = "default";
 const SLOTS: u32 = 10;
 /// Number of users with queued statements.
@@ -90,7 +90,7 @@ async fn full_registry() -> Result<(Arc<MemoryRegistry>, StandaloneScheduler)> {
     let registry = MemoryRegistry::new();
     registry.apply(settings(SLOTS, SchedulingMode::Fair, 0));
     registry.apply(put_pool(pool(POOL, 1, 0)));
-    for command in open_session("s", ENDPOINT) {
+    for command in open_session("s", SERVER) {
         registry.apply(command);
     }
     let scheduler =
@@ -129,7 +129,7 @@ async fn grants(registry: &Arc<MemoryRegistry>) -> Result<Duration> {
         let job = running.first().context("nothing runs")?.job;
         registry.apply(finish(job, true, false));
         let since = Instant::now();
-        while registry.demand(ENDPOINT).taken < SLOTS {
+        while registry.demand(SERVER).taken < SLOTS {
             ensure!(since.elapsed() < LIMIT, "the slot is not given away");
             yield_now().await;
         }

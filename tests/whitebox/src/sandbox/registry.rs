@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use libra_actors::ports::{ChangeFeed, Proposed, RegistryPort, Retirable, SessionView};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{Applied, Command, NodeRecord, applied};
-use libra_proto::types::{EndpointDemand, Epoch, JobId, NodeId, QueueEntry, QueueId, SessionId};
+use libra_proto::types::{Epoch, JobId, NodeId, QueueEntry, QueueId, ServerDemand, SessionId};
 use libra_raft::registry::Registry;
 use tokio::sync::{broadcast, watch};
 use tokio::task::yield_now;
@@ -174,16 +174,16 @@ impl RegistryPort for MemoryRegistry {
         Some(self.view(|registry| registry.session(id).is_some_and(|s| s.epoch == epoch.0)))
     }
 
-    fn endpoints_in_use(&self) -> Vec<String> {
-        self.view(|registry| registry.endpoints_in_use().map(str::to_owned).collect())
+    fn servers_in_use(&self) -> Vec<String> {
+        self.view(|registry| registry.servers_in_use().map(str::to_owned).collect())
     }
 
-    fn endpoints_waiting_for_pools(&self) -> Vec<String> {
-        self.view(Registry::endpoints_waiting_for_pools)
+    fn servers_waiting_for_pools(&self) -> Vec<String> {
+        self.view(Registry::servers_waiting_for_pools)
     }
 
-    fn demand(&self, endpoint: &str) -> EndpointDemand {
-        self.view(|registry| registry.demand(endpoint))
+    fn demand(&self, server: &str) -> ServerDemand {
+        self.view(|registry| registry.demand(server))
     }
 
     fn queue_ids(&self, jobs: &[JobId]) -> Vec<Option<QueueId>> {

@@ -57,12 +57,12 @@ pub fn put_pool(pool: PoolRecord) -> Kind {
 
 /// Creates and opens a session: two commands.
 #[must_use]
-pub fn open_session(session: &str, endpoint: &str) -> [Kind; 2] {
+pub fn open_session(session: &str, server: &str) -> [Kind; 2] {
     let spark_session_id = Uuid::new_v4().to_string();
     let create = CreateSession {
         session_id: session.to_owned(),
         user: "anonymous".to_owned(),
-        endpoint: endpoint.to_owned(),
+        server: server.to_owned(),
         owner_node: 1,
         spark_session_id: spark_session_id.clone(),
         ..CreateSession::default()

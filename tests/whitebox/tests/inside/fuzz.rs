@@ -42,6 +42,6 @@ macro_rules! targets {
 }
 
 targets! {
-    thrift config_file settings allocations endpoint ids bodies query accept arrow result_file variant
+    thrift config_file settings allocations address ids bodies query accept arrow result_file variant
     commands snapshot
 }

@@ -12,7 +12,7 @@ use super::world::World;
 
 pub(crate) const HOST: &str = "spark";
 pub(crate) const PORT: u16 = 15002;
-/// Only scripts that add this endpoint use the second server.
+/// Only scripts that add this server use the second server.
 pub(crate) const SECOND_PORT: u16 = 15003;
 
 pub(crate) async fn run(world: World) -> turmoil::Result {

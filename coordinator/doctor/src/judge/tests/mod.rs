@@ -7,9 +7,9 @@ mod spark;
 
 use clap::ValueEnum;
 use libra_proto::admin::{
-    Build, ClusterStatusResponse, DiagnoseResponse, DiskDiagnosis, EndpointDiagnosis,
-    FsyncDiagnosis, LeaseDiagnosis, LockState, Node, NodeRole, NodeState, PluginState,
-    RaftDiagnosis, Reachable, SettingDiagnosis, TableLock, Totals,
+    Build, ClusterStatusResponse, DiagnoseResponse, DiskDiagnosis, FsyncDiagnosis, LeaseDiagnosis,
+    LockState, Node, NodeRole, NodeState, PluginState, RaftDiagnosis, Reachable, ServerDiagnosis,
+    SettingDiagnosis, TableLock, Totals,
 };
 use libra_proto::registry::Sharing;
 
@@ -54,13 +54,13 @@ fn diagnosis(node_id: u64) -> DiagnoseResponse {
             left_ms: 1_000,
             length_ms: 1_200,
         }),
-        endpoints: vec![EndpointDiagnosis {
+        servers: vec![ServerDiagnosis {
             name: "sc://spark:15002".to_owned(),
             reachable: Reachable::Yes.into(),
             spark_versions: vec!["4.3.0".to_owned()],
             pool_interceptor: PluginState::Loaded.into(),
             remembers_operations: Some(true),
-            ..EndpointDiagnosis::default()
+            ..ServerDiagnosis::default()
         }],
         settings: vec![SettingDiagnosis {
             key: "libra.session.mode".to_owned(),
@@ -138,8 +138,8 @@ fn make_unreachable(facts: &mut Facts, node: usize) {
     facts.nodes[node].reply = Reply::Nothing { reason };
 }
 
-fn endpoint(facts: &mut Facts) -> &mut EndpointDiagnosis {
-    &mut last_diagnosis(facts).endpoints[0]
+fn server(facts: &mut Facts) -> &mut ServerDiagnosis {
+    &mut last_diagnosis(facts).servers[0]
 }
 
 fn change_all(facts: &mut Facts, mut change: impl FnMut(&mut DiagnoseResponse)) {

@@ -63,7 +63,7 @@ pub(super) const ROWS: &[Row] = &[
         "no server runs at all",
         |facts| {
             add_group(facts, &[]).parked_sessions = 2;
-            change_all(facts, |it| it.endpoints.clear());
+            change_all(facts, |it| it.servers.clear());
         },
         &[],
     ),

@@ -5,7 +5,7 @@ use libra_proto::admin::{
     TableLock, TaskReaper,
 };
 
-use super::{Row, change_all, endpoint, last_diagnosis};
+use super::{Row, change_all, last_diagnosis, server};
 use crate::judge::Check::*;
 use crate::judge::Severity::{Note, Problem, Warning};
 
@@ -67,7 +67,7 @@ pub(super) const ROWS: &[Row] = &[
     ),
     (
         "one node does not reach Spark",
-        |facts| endpoint(facts).set_reachable(Reachable::No),
+        |facts| server(facts).set_reachable(Reachable::No),
         &[(
             Spark,
             Warning,
@@ -79,7 +79,7 @@ pub(super) const ROWS: &[Row] = &[
         "no node reaches Spark",
         |facts| {
             change_all(facts, |diagnosis| {
-                diagnosis.endpoints[0].set_reachable(Reachable::No)
+                diagnosis.servers[0].set_reachable(Reachable::No)
             })
         },
         &[(Spark, Problem, None, "no node can reach sc://spark:15002")],
@@ -88,36 +88,36 @@ pub(super) const ROWS: &[Row] = &[
         "nobody has tried Spark yet",
         |facts| {
             change_all(facts, |diagnosis| {
-                diagnosis.endpoints[0].set_reachable(Reachable::Unknown)
+                diagnosis.servers[0].set_reachable(Reachable::Unknown)
             })
         },
         &[],
     ),
     (
         "Spark was updated",
-        |facts| endpoint(facts).spark_versions.push("4.4.0".to_owned()),
+        |facts| server(facts).spark_versions.push("4.4.0".to_owned()),
         &[(Spark, Note, None, "were opened in Spark 4.3.0 and 4.4.0")],
     ),
     (
         "an engine without memory",
-        |facts| endpoint(facts).remembers_operations = Some(false),
+        |facts| server(facts).remembers_operations = Some(false),
         &[(Spark, Note, None, "at most once")],
     ),
     (
-        "a node has other endpoints",
-        |facts| endpoint(facts).name = "sc://other:15002".to_owned(),
+        "a node has other servers",
+        |facts| server(facts).name = "sc://other:15002".to_owned(),
         &[
             (
                 Settings,
                 Warning,
                 None,
-                "sc://other:15002 is not among the endpoints of node 1 and 2",
+                "sc://other:15002 is not among the servers of node 1 and 2",
             ),
             (
                 Settings,
                 Warning,
                 None,
-                "sc://spark:15002 is not among the endpoints of node 3",
+                "sc://spark:15002 is not among the servers of node 3",
             ),
         ],
     ),
@@ -125,11 +125,11 @@ pub(super) const ROWS: &[Row] = &[
         "two servers have tables of their own",
         |facts| {
             change_all(facts, |diagnosis| {
-                let mut other = diagnosis.endpoints[0].clone();
+                let mut other = diagnosis.servers[0].clone();
                 other.name = "sc://other:15002".to_owned();
                 other.metastore = Some("thrift://hive:9083".to_owned());
-                diagnosis.endpoints[0].metastore = Some(String::new());
-                diagnosis.endpoints.push(other);
+                diagnosis.servers[0].metastore = Some(String::new());
+                diagnosis.servers.push(other);
             })
         },
         &[(
@@ -144,7 +144,7 @@ pub(super) const ROWS: &[Row] = &[
         |facts| {
             change_all(facts, |diagnosis| {
                 diagnosis.metastore = "thrift://hive:9083".to_owned();
-                diagnosis.endpoints[0].metastore = Some(String::new());
+                diagnosis.servers[0].metastore = Some(String::new());
             })
         },
         &[(
@@ -156,12 +156,12 @@ pub(super) const ROWS: &[Row] = &[
     ),
     (
         "rights are on, and Spark asks for no token",
-        |facts| endpoint(facts).lacks_token = true,
+        |facts| server(facts).lacks_token = true,
         &[(Spark, Note, None, "sc://spark:15002 asks for no token")],
     ),
     (
         "the plugin is missing",
-        |facts| endpoint(facts).set_pool_interceptor(PluginState::Missing),
+        |facts| server(facts).set_pool_interceptor(PluginState::Missing),
         &[(
             Plugin,
             Note,
@@ -172,7 +172,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "a limit of bytes needs the plugin",
         |facts| {
-            let pools = &mut endpoint(facts).pools_without_read_limit;
+            let pools = &mut server(facts).pools_without_read_limit;
             pools.extend(["etl".to_owned(), "reports".to_owned()]);
         },
         &[(
@@ -186,20 +186,20 @@ pub(super) const ROWS: &[Row] = &[
         "nobody knows of the plugin",
         |facts| {
             change_all(facts, |diagnosis| {
-                diagnosis.endpoints[0].set_pool_interceptor(PluginState::Unknown);
+                diagnosis.servers[0].set_pool_interceptor(PluginState::Unknown);
             });
         },
         &[(Plugin, Note, None, "it is not known yet")],
     ),
     (
         "a node knows of the plugin, others do not",
-        |facts| endpoint(facts).set_pool_interceptor(PluginState::Unknown),
+        |facts| server(facts).set_pool_interceptor(PluginState::Unknown),
         &[],
     ),
     (
         "Spark was started without the plug-in's safeguards",
         |facts| {
-            let spark = endpoint(facts);
+            let spark = server(facts);
             (spark.reads_stale_files, spark.loses_concurrent_writes) = (true, true);
         },
         &[
@@ -229,7 +229,7 @@ pub(super) const ROWS: &[Row] = &[
     ),
     (
         "nothing ends tasks that ignore a cancellation",
-        |facts| endpoint(facts).set_task_reaper(TaskReaper::Off),
+        |facts| server(facts).set_task_reaper(TaskReaper::Off),
         &[(
             Spark,
             Warning,
@@ -239,7 +239,7 @@ pub(super) const ROWS: &[Row] = &[
     ),
     (
         "Spark runs in local mode",
-        |facts| endpoint(facts).set_task_reaper(TaskReaper::Local),
+        |facts| server(facts).set_task_reaper(TaskReaper::Local),
         &[(
             Spark,
             Note,
@@ -264,7 +264,7 @@ pub(super) const ROWS: &[Row] = &[
 
 fn kept(job: u64, kept_ms: u64) -> KeptSlot {
     KeptSlot {
-        endpoint: "sc://spark:15002".to_owned(),
+        server: "sc://spark:15002".to_owned(),
         job_id: format!("job-{job}"),
         kept_ms,
     }

@@ -43,7 +43,7 @@ impl Controller {
         let (id, session_id) = (server.id.clone(), &server.session_id);
         let name = match session_id.as_str() {
             _ if is_shared => format!("libra {id}"),
-            "" => "libra standby".to_owned(),
+            "" => "libra spare".to_owned(),
             session => format!("libra {session}"),
         };
         let conf = server_conf(config, name, server.conf.clone(), is_shared);
@@ -83,7 +83,7 @@ fn server_conf(config: &Config, name: String, mut own: Conf, is_shared: bool) ->
         SchedulingMode::Fair | SchedulingMode::Unspecified => "FAIR",
     };
     let mut conf = spark.catalog.conf();
-    conf.extend(spark.launch.conf_of_application(&spark.conf, &own));
+    conf.extend(spark.launch.conf_of_driver(&spark.conf, &own));
     conf.entry("spark.scheduler.mode".to_owned())
         .or_insert_with(|| mode.to_owned());
     for (key, value) in STOP_SETTINGS {

@@ -195,7 +195,7 @@ impl Controller {
         for (id, state) in join_all(probes).await {
             let contact = self.contacts.entry(id.clone()).or_default();
             contact.since.get_or_insert_with(Instant::now);
-            let is_down = self.launches.service.options().endpoints.is_up(id) == Some(false);
+            let is_down = self.launches.service.options().servers.is_up(id) == Some(false);
             contact.down_since = is_down.then(|| contact.down_since.unwrap_or(now));
             let (refused, unreachable) = (contact.refused_since, contact.unreachable_since);
             contact.refused_since = (state == PortState::Refused).then(|| refused.unwrap_or(now));
@@ -226,7 +226,7 @@ impl Controller {
                 .is_up(launch.node_id, &launch.boot_id),
             process,
             down: elapsed(contact.and_then(|contact| contact.down_since)),
-            defect: self.launches.service.options().endpoints.defect(&record.id),
+            defect: self.launches.service.options().servers.defect(&record.id),
             refused: elapsed(contact.and_then(|contact| contact.refused_since)),
             unreachable: elapsed(contact.and_then(|contact| contact.unreachable_since)),
             silence: elapsed(contact.and_then(|contact| reported.max(contact.since))),

@@ -98,7 +98,7 @@ async fn run(
         sleep(RETRY_DELAY).await;
     }
     // The first server of a group can have work already, and must not end under it.
-    let is_idle = registry.view(|it| it.running_statements().all(|it| it.endpoint != id));
+    let is_idle = registry.view(|it| it.running_statements().all(|it| it.server != id));
     if let Some(record) = record().filter(|it| it.is_elastic() && is_idle) {
         let _ = registry.propose(end_failed_server(&record, &reason)).await;
     }
@@ -110,6 +110,6 @@ async fn run_rounds(
     options: ClientOptions,
     rounds: usize,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
-    let endpoint = service.options().endpoints.find(id)?;
-    Ok(Client::new(&endpoint, options)?.warm_up(rounds).await?)
+    let address = service.options().servers.find(id)?;
+    Ok(Client::new(&address, options)?.warm_up(rounds).await?)
 }

@@ -56,7 +56,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         div.columns {
             section {
                 h2 { a href="/pools" { "Pools" } }
-                (pools::summary(&pools, totals.slots_per_endpoint))
+                (pools::summary(&pools, totals.slots_per_server))
             }
             section { h2 { "Libra's nodes" } (nodes(&cluster.nodes)) }
         }

@@ -156,7 +156,7 @@ fn about(session: &Session, snapshot: &SessionSnapshot, is_admin: bool) -> Marku
             if session.parked {
                 text("parked: its next statement gets a server")
             } else {
-                html! { (session.endpoint) " " (session.spark_version.as_deref().unwrap_or_default()) }
+                html! { (session.server) " " (session.spark_version.as_deref().unwrap_or_default()) }
             },
         ),
     ];

@@ -185,10 +185,10 @@ pub(crate) fn view(caller: &Caller, snapshot: &SessionSnapshot) -> Session {
         epoch: record.epoch,
         server_group: record.group().to_owned(),
         parked: record.is_parked(),
-        endpoint: snapshot
+        server: snapshot
             .server
             .as_ref()
-            .map_or(&record.endpoint, |it| &it.id)
+            .map_or(&record.server, |it| &it.id)
             .clone(),
         spark_session_id: record.spark_session_id.clone(),
         app_id: known(incarnation.app_id),
@@ -253,9 +253,8 @@ mod tests {
         let names: Vec<_> = json.as_object().unwrap().keys().cloned().collect();
         assert_eq!(
             names.join(" "),
-            "activeStatements appId conf createdAt endpoint epoch error lastActivity mode moves owner \
-             parked resets serverGroup \
-             sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays user"
+            "activeStatements appId conf createdAt epoch error lastActivity mode moves owner parked resets server \
+             serverGroup sessionId sparkSessionId sparkUiUrl sparkVersion state statements stays user"
         );
     }
 }

@@ -90,7 +90,7 @@ fn rest(job: &str) -> Vec<Row> {
         ("POST /spark/batches/{id}/locks", "/spark/batches/batch-1/locks", r#"{"process": "a", "sequence": 1, "locks": [], "knownVersion": 0}"#, "000000000"),
         ("PUT /spark/batches/{id}/log", "/spark/batches/batch-1/log?offset=0", "", "000000000"),
         ("GET /spark/batches/{id}/files/{name}", "/spark/batches/batch-1/files/a.py", "", "000000000"),
-        // Only nodes that launch Spark applications have this file.
+        // Only nodes that launch Spark servers have this file.
         ("GET /spark/libra-spark.jar", "", "", "000000000"),
 
         // Refusals of a tool are answers: `coordinator/tests/rest/mcp.rs` has them.

@@ -79,7 +79,7 @@ pub async fn run(options: &Options) -> Result<Report> {
                 // Overrides the options for the short-lived servers of tests, which limit the
                 // compiler.
                 .conf("spark.driver.extraJavaOptions", "-XX:+UseG1GC");
-            own.insert(builder.start().await?).endpoint()
+            own.insert(builder.start().await?).address()
         }
     };
     let slots = (options.clients + 1).max(10);

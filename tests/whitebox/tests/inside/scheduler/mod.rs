@@ -19,7 +19,7 @@ use libra_actors::supervisor::RestartPolicy;
 use libra_proto::registry::{PoolRecord, SchedulingMode};
 use libra_whitebox::sandbox::{MemoryRegistry, open_session, put_pool, settings};
 
-const ENDPOINT: &str = "sc://spark-1:15002";
+const SERVER: &str = "sc://spark-1:15002";
 
 /// Restart policy of the actors: restarts them immediately, any number of times.
 const RESTART_ALWAYS: RestartPolicy = RestartPolicy {
@@ -29,14 +29,14 @@ const RESTART_ALWAYS: RestartPolicy = RestartPolicy {
     max_backoff: Duration::from_millis(1),
 };
 
-/// Creates a registry with these pools, and with the open session `s` on [`ENDPOINT`].
+/// Creates a registry with these pools, and with the open session `s` on [`SERVER`].
 fn registry(slots: u32, pools: &[PoolRecord]) -> Arc<MemoryRegistry> {
     let registry = MemoryRegistry::new();
     registry.apply(settings(slots, SchedulingMode::Fair, 0));
     for pool in pools {
         registry.apply(put_pool(pool.clone()));
     }
-    for command in open_session("s", ENDPOINT) {
+    for command in open_session("s", SERVER) {
         registry.apply(command);
     }
     registry

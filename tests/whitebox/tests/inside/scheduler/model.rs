@@ -18,7 +18,7 @@ pub(crate) enum Status {
 pub(crate) struct Statement {
     pub(crate) status: Status,
     pub(crate) session: String,
-    endpoint: String,
+    server: String,
     pool: String,
 }
 
@@ -26,9 +26,9 @@ pub(crate) struct Statement {
 pub(crate) struct Model {
     pub(crate) slots: u32,
     pub(crate) statements: BTreeMap<u64, Statement>,
-    /// Maximum running statements of each pool, on all endpoints together. 0 = no limit.
+    /// Maximum running statements of each pool, on all servers together. 0 = no limit.
     limits: BTreeMap<String, u32>,
-    endpoints: BTreeMap<String, String>,
+    servers: BTreeMap<String, String>,
     pub(crate) submitted: u64,
     pub(crate) granted: u64,
 }
@@ -52,14 +52,14 @@ impl Model {
                 self.limits.insert(pool.name, pool.max_running);
             }
             (Kind::CreateSession(create), _) => {
-                self.endpoints.insert(create.session_id, create.endpoint);
+                self.servers.insert(create.session_id, create.server);
             }
             (Kind::Submit(submit), applied::Result::Submitted(submitted)) => {
                 let record = submitted.statement.unwrap();
                 self.submitted += 1;
                 let statement = Statement {
                     status: Status::Queued,
-                    endpoint: self.endpoints[&submit.session_id].clone(),
+                    server: self.servers[&submit.session_id].clone(),
                     session: submit.session_id,
                     pool: submit.pool,
                 };
@@ -111,7 +111,7 @@ impl Model {
             "job-{job} was started twice"
         );
         assert!(
-            self.taken(&statement.endpoint) < self.slots,
+            self.taken(&statement.server) < self.slots,
             "job-{job} was started without a free slot"
         );
         assert!(
@@ -137,8 +137,8 @@ impl Model {
         all.filter(|statement| statement.status != Status::Queued)
     }
 
-    fn taken(&self, endpoint: &str) -> u32 {
-        let held = self.held().filter(|held| held.endpoint == endpoint);
+    fn taken(&self, server: &str) -> u32 {
+        let held = self.held().filter(|held| held.server == server);
         u32::try_from(held.count()).unwrap()
     }
 
@@ -150,35 +150,27 @@ impl Model {
 
     /// Checks that the registry has the same counts.
     pub(crate) fn agrees_with(&self, registry: &MemoryRegistry) {
-        let endpoints: BTreeSet<&String> = self.endpoints.values().collect();
-        for endpoint in endpoints {
-            let demand = registry.view(|registry| registry.demand(endpoint));
-            assert_eq!(demand.taken, self.taken(endpoint), "{endpoint}");
+        let servers: BTreeSet<&String> = self.servers.values().collect();
+        for server in servers {
+            let demand = registry.view(|registry| registry.demand(server));
+            assert_eq!(demand.taken, self.taken(server), "{server}");
             for pool in &demand.pools {
                 let held = self.held();
-                let own = held.filter(|h| h.endpoint == *endpoint && h.pool == pool.name);
-                assert_eq!(
-                    pool.running as usize,
-                    own.count(),
-                    "{endpoint} {}",
-                    pool.name
-                );
+                let own = held.filter(|h| h.server == *server && h.pool == pool.name);
+                assert_eq!(pool.running as usize, own.count(), "{server} {}", pool.name);
             }
         }
     }
 
-    /// Whether the room in a pool with a limit may be kept for an endpoint that has no free slot, and runs nothing of the pool.
+    /// Whether the room in a pool with a limit may be kept for a server that has no free slot, and runs nothing of the pool.
     fn keeps_room(&self, pool: &str) -> bool {
-        let runs_at = |endpoint: &str| {
-            self.held()
-                .any(|it| it.pool == pool && it.endpoint == endpoint)
-        };
+        let runs_at = |server: &str| self.held().any(|it| it.pool == pool && it.server == server);
         self.limits[pool] != 0
             && self.statements.values().any(|it| {
                 it.status == Status::Queued
                     && it.pool == pool
-                    && self.taken(&it.endpoint) >= self.slots
-                    && !runs_at(&it.endpoint)
+                    && self.taken(&it.server) >= self.slots
+                    && !runs_at(&it.server)
             })
     }
 
@@ -186,7 +178,7 @@ impl Model {
     pub(crate) fn is_conserving(&self) -> bool {
         !self.statements.values().any(|statement| {
             statement.status == Status::Queued
-                && self.taken(&statement.endpoint) < self.slots
+                && self.taken(&statement.server) < self.slots
                 && self.has_room(statement)
                 && !self.keeps_room(&statement.pool)
         })

@@ -10,7 +10,7 @@ use libra_proto::registry::{PoolRecord, SchedulingMode, applied};
 use libra_proto::types::{JobId, QueueId};
 use libra_whitebox::sandbox::{MemoryRegistry, finish, open_session, pool, submit};
 
-use crate::scheduler::{ENDPOINT, registry, scheduler, until};
+use crate::scheduler::{SERVER, registry, scheduler, until};
 
 const QUEUED: usize = 10_000;
 const STARTS: usize = 200;
@@ -21,7 +21,7 @@ fn backlog() -> Arc<MemoryRegistry> {
         ..pool("batch", 1, 0)
     };
     let registry = registry(4, &[fifo, pool("default", 2, 1)]);
-    for command in open_session("t", ENDPOINT) {
+    for command in open_session("t", SERVER) {
         registry.apply(command);
     }
     for n in 0..QUEUED {
@@ -80,7 +80,7 @@ fn statements_start_in_the_order_that_users_see() {
         ..pool("batch", 1, 0)
     };
     let registry = registry(1, &[fifo, pool("default", 2, 1), pool("other", 1, 0)]);
-    let [create, open] = open_session("t", ENDPOINT);
+    let [create, open] = open_session("t", SERVER);
     registry.apply(create);
     registry.apply(submit("s", "ann", "other"));
     for n in 0..300 {
@@ -102,7 +102,7 @@ fn statements_start_in_the_order_that_users_see() {
                     waiting.iter().map(|(job, it)| (it.ahead, *job)).collect();
                 shown.sort_unstable();
                 let place = QueueId {
-                    endpoint: ENDPOINT.to_owned(),
+                    server: SERVER.to_owned(),
                     pool: pool.to_owned(),
                 };
                 (shown, Queue::of(&registry.backlog(&place)).head(order, 300))

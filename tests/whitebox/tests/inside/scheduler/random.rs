@@ -10,7 +10,7 @@ use tokio::task::yield_now;
 
 use crate::scheduler::dice::Dice;
 use crate::scheduler::model::{Model, Status};
-use crate::scheduler::{ENDPOINT, scheduler, until};
+use crate::scheduler::{SERVER, scheduler, until};
 
 const EVENTS: u32 = 2_500;
 const ELSEWHERE: &str = "sc://spark-2:15002";
@@ -34,8 +34,8 @@ async fn run(seed: u64, events: u32) {
         registry.apply(put_pool(some_pool(name, &mut dice)));
     }
     for (n, session) in SESSIONS.iter().enumerate() {
-        let endpoint = [ENDPOINT, ELSEWHERE][n % 2];
-        for command in open_session(session, endpoint) {
+        let server = [SERVER, ELSEWHERE][n % 2];
+        for command in open_session(session, server) {
             registry.apply(command);
         }
     }
@@ -99,10 +99,10 @@ fn event(
                 registry.apply(cleanup_done(*job));
             }
         }
-        90 => drill.crash_arbiter(dice.one_of(&[ENDPOINT, ELSEWHERE]).unwrap()),
+        90 => drill.crash_arbiter(dice.one_of(&[SERVER, ELSEWHERE]).unwrap()),
         91..95 => {
-            let endpoint = dice.one_of(&[ENDPOINT, ELSEWHERE]).unwrap();
-            drill.crash_pool(endpoint, dice.one_of(&POOLS).unwrap());
+            let server = dice.one_of(&[SERVER, ELSEWHERE]).unwrap();
+            drill.crash_pool(server, dice.one_of(&POOLS).unwrap());
         }
         95..97 => {
             let name = dice.one_of(&POOLS).unwrap();

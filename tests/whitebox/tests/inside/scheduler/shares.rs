@@ -8,7 +8,7 @@ use libra_proto::registry::PoolRecord;
 use libra_whitebox::sandbox::{MemoryRegistry, PretendSpark, pool, put_pool, submit};
 
 use crate::scheduler::dice::Dice;
-use crate::scheduler::{ENDPOINT, registry, scheduler};
+use crate::scheduler::{SERVER, registry, scheduler};
 
 const SLOTS: u32 = 12;
 const STATEMENT_DURATION: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ async fn check(registry: &Arc<MemoryRegistry>, pools: &[PoolRecord; 4], what: &s
         10 * u32::try_from(STATEMENT_DURATION.as_millis() / SAMPLE_INTERVAL.as_millis()).unwrap();
     let mut sums = [0_u32; 4];
     for _ in 0..samples {
-        let demand = registry.view(|registry| registry.demand(ENDPOINT));
+        let demand = registry.view(|registry| registry.demand(SERVER));
         for (sum, name) in sums.iter_mut().zip(NAMES) {
             let found = demand.pools.iter().find(|pool| pool.name == name).unwrap();
             assert!(found.eligible > 0, "{what}: {name} ran dry");

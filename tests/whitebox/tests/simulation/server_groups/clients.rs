@@ -176,9 +176,9 @@ impl<'a> Client<'a> {
         }
         self.groups
             .world
-            .tell(format!("{job} on {}: {}", record.endpoint, error.message));
+            .tell(format!("{job} on {}: {}", record.server, error.message));
         if error.error_class == ErrorClass::OutcomeUnknown.name()
-            && self.groups.killed.borrow().contains(&record.endpoint)
+            && self.groups.killed.borrow().contains(&record.server)
         {
             return Ok(Outcome::Unknown);
         }

@@ -138,7 +138,7 @@ impl Groups {
                 let servers = registry.launched_servers().map(|it| format!("{it:?}"));
                 let open = registry.live_sessions().filter(|it| !it.is_parked());
                 servers
-                    .chain(open.map(|it| format!("{} on {}", it.session_id, it.endpoint)))
+                    .chain(open.map(|it| format!("{} on {}", it.session_id, it.server)))
                     .collect::<Vec<_>>()
             });
             let recorded = recorded.await?;

@@ -1,5 +1,5 @@
-//! `libra-bench applications`: measures the first response of a session with its own Spark
-//! application, compared with Spark without Libra.
+//! `libra-bench exclusive-servers`: measures the first response of a session with its own Spark
+//! server, compared with Spark without Libra.
 //!
 //! **Invariant:** both sides launch the same driver and executors in the same cluster, in turns.
 //! The processes of one side have ended before the other side begins.
@@ -18,11 +18,11 @@ use libra_tests::harness::{Api, Libra, LibraBuilder, Standalone, State, Submit, 
 const LIBRA: &str = "libra";
 const SPARK: &str = "spark";
 const FIRST: &str = "first answer, cold";
-const STANDBY: &str = "first answer, standby";
+const SPARE: &str = "first answer, spare";
 /// Maximum time that Libra adds to Spark's own time, in seconds.
 const MAX_ADDED_SECONDS: Goal = Goal::AtMost(1.0);
-/// Maximum time of the first response from a standby application, in seconds.
-const MAX_STANDBY_SECONDS: Goal = Goal::AtMost(1.0);
+/// Maximum time of the first response from a spare server, in seconds.
+const MAX_SPARE_SECONDS: Goal = Goal::AtMost(1.0);
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// Main class of the side without Libra. Spark refuses to run its own server class on a worker.
 const PLAIN_SOURCE: &str =
@@ -38,9 +38,9 @@ pub struct Options {
     /// Launches of each side.
     #[arg(long, default_value_t = 3)]
     pub turns: usize,
-    /// How many sessions take an application that stands by, one after the other, in each turn.
+    /// How many sessions take a spare server, one after the other, in each turn.
     #[arg(long, default_value_t = 3)]
-    pub standby: usize,
+    pub spare: usize,
 }
 
 /// Runs the benchmark. Needs `SPARK_HOME` and a JDK.
@@ -48,7 +48,7 @@ pub struct Options {
 /// # Errors
 /// If a process does not start, or a statement fails.
 pub async fn run(options: &Options) -> Result<Report> {
-    let mut report = Report::begin("applications")?;
+    let mut report = Report::begin("exclusive-servers")?;
     let cluster = Standalone::start(16, 16).await?;
     let folder = tempfile::tempdir()?;
     let plain = build_plain(folder.path())?;
@@ -81,27 +81,27 @@ pub async fn run(options: &Options) -> Result<Report> {
 
     let libra = coordinator(&cluster);
     let libra = libra
-        .set("spark.server-groups.default.spare", options.standby)
+        .set("spark.server-groups.default.spare", options.spare)
         .start()
         .await?;
     for turn in 0..options.turns {
-        until_standby(&libra.api, options.standby).await?;
-        for n in 0..options.standby {
+        until_spares_are_ready(&libra.api, options.spare).await?;
+        for n in 0..options.spare {
             let took = first_answer(&libra.api, &format!("ready-{turn}-{n}")).await?;
-            report.row(STANDBY, turn, LIBRA, took.as_secs_f64(), "s");
+            report.row(SPARE, turn, LIBRA, took.as_secs_f64(), "s");
         }
         libra.api.close_sessions().await?;
     }
     report.judge(
-        "first answer from standby, median",
-        median(&report.values(STANDBY, LIBRA)),
+        "first answer from a spare, median",
+        median(&report.values(SPARE, LIBRA)),
         "s",
-        MAX_STANDBY_SECONDS,
+        MAX_SPARE_SECONDS,
     );
     report.end()
 }
 
-/// Options of a coordinator that launches applications. Executors use the full compiler as in
+/// Options of a coordinator that launches servers. Executors use the full compiler as in
 /// production, unlike the short-lived ones of the tests.
 fn coordinator(cluster: &Standalone) -> LibraBuilder {
     let own = Libra::on("sc://127.0.0.1:1");
@@ -118,11 +118,11 @@ async fn first_answer(api: &Api, session: &str) -> Result<Duration> {
     Ok(began.elapsed())
 }
 
-/// Waits until `wanted` standby applications have run their first statements.
-async fn until_standby(api: &Api, wanted: usize) -> Result<()> {
-    until("applications to stand by", TIME_LIMIT, || async {
+/// Waits until `wanted` spare servers have run their first statements.
+async fn until_spares_are_ready(api: &Api, wanted: usize) -> Result<()> {
+    until("spare servers to be ready", TIME_LIMIT, || async {
         let health: serde_json::Value = api.get("/actuator/health").await?.json(&[200])?;
-        let ready = health["components"]["spark"]["details"]["standbyReady"].as_u64();
+        let ready = health["components"]["spark"]["details"]["sparesReady"].as_u64();
         Ok(ready >= Some(wanted as u64))
     })
     .await
@@ -151,7 +151,7 @@ fn build_plain(folder: &Path) -> Result<PathBuf> {
     Ok(jar)
 }
 
-/// Launches the same application without Libra, and measures the time to its first response.
+/// Launches the same server without Libra, and measures the time to its first response.
 async fn direct(cluster: &Standalone, jar: &Path) -> Result<Duration> {
     let port = free_port()?;
     let mut submit = cluster.submit();
@@ -182,9 +182,9 @@ async fn direct(cluster: &Standalone, jar: &Path) -> Result<Duration> {
     }
     let began = Instant::now();
     let mut submitting = submit.arg(format!("file:{}", jar.display())).spawn()?;
-    let endpoint = format!("sc://127.0.0.1:{port}");
+    let address = format!("sc://127.0.0.1:{port}");
     until("Spark itself to answer", TIME_LIMIT, || async {
-        let Ok(spark) = Direct::open(&endpoint).await else {
+        let Ok(spark) = Direct::open(&address).await else {
             return Ok(false);
         };
         Ok(spark.run("SELECT 1").await.is_ok())

@@ -1,5 +1,5 @@
-//! One coordinator with several Spark Connect endpoints (stubs). New sessions go to the endpoint with the
-//! fewest running statements, and never to one that is down. Operators add, drain and remove endpoints meanwhile.
+//! One coordinator with several Spark Connect servers (stubs). New sessions go to the server with the
+//! fewest running statements, and never to one that is down. Operators add, drain and remove servers meanwhile.
 
 use std::cell::Cell;
 
@@ -18,25 +18,25 @@ use serde_json::Value;
 /// Directive for the stub: the statement runs longer than the test.
 const LONG_RUNNING: &str = "delay_ms=600000";
 
-/// Starts two stubs. Returns them with their endpoints.
+/// Starts two stubs. Returns them with their servers.
 async fn two_stubs(settings: Settings) -> Result<([StubSpark; 2], [String; 2])> {
     let first = StubSpark::start(settings.clone()).await?;
     let stubs = [first, StubSpark::start(settings).await?];
-    let endpoints = stubs.each_ref().map(StubSpark::connection_string);
-    Ok((stubs, endpoints))
+    let servers = stubs.each_ref().map(StubSpark::connection_string);
+    Ok((stubs, servers))
 }
 
-/// Creates a session by submitting a statement to it. Returns the session's endpoint.
-async fn endpoint_of_new_session(api: &Api, session: &str, directive: &str) -> Result<String> {
+/// Creates a session by submitting a statement to it. Returns the session's server.
+async fn server_of_new_session(api: &Api, session: &str, directive: &str) -> Result<String> {
     api.submit(session, &sql(directive)).await?;
-    Ok(api.session(session).await?.endpoint)
+    Ok(api.session(session).await?.server)
 }
 
-/// Waits until the coordinator reports this state of an endpoint.
-async fn until_endpoint_state(api: &Api, endpoint: &str, state: &str) -> Result<()> {
-    until("the endpoint's state to be noticed", TIME_LIMIT, || async {
+/// Waits until the coordinator reports this state of a server.
+async fn until_server_state(api: &Api, server: &str, state: &str) -> Result<()> {
+    until("the server's state to be noticed", TIME_LIMIT, || async {
         let health: Value = api.get("/actuator/health").await?.json(&[200, 503])?;
-        Ok(health["components"]["spark"]["details"][endpoint] == state)
+        Ok(health["components"]["spark"]["details"][server] == state)
     })
     .await
 }
@@ -57,16 +57,13 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
         .start()
         .await?;
     let api = &libra.api;
-    until_endpoint_state(api, &first, "UP").await?;
-    until_endpoint_state(api, &second, "UP").await?;
+    until_server_state(api, &first, "UP").await?;
+    until_server_state(api, &second, "UP").await?;
 
-    assert_eq!(
-        endpoint_of_new_session(api, "a", LONG_RUNNING).await?,
-        first
-    );
+    assert_eq!(server_of_new_session(api, "a", LONG_RUNNING).await?, first);
     until_running(api, "a", 1).await?;
     assert_eq!(
-        endpoint_of_new_session(api, "b", LONG_RUNNING).await?,
+        server_of_new_session(api, "b", LONG_RUNNING).await?,
         second,
         "less runs"
     );
@@ -78,7 +75,7 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
     .await?;
     until_running(api, "b", 2).await?;
     assert_eq!(
-        endpoint_of_new_session(api, "c", LONG_RUNNING).await?,
+        server_of_new_session(api, "c", LONG_RUNNING).await?,
         first,
         "less runs"
     );
@@ -86,17 +83,17 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
 
     let down = stubs.first().context("two stubs")?.net();
     down.set_mode(Mode::Refuse);
-    until_endpoint_state(api, &first, "DOWN").await?;
+    until_server_state(api, &first, "DOWN").await?;
     for session in ["d", "e", "f"] {
-        let endpoint = endpoint_of_new_session(api, session, LONG_RUNNING).await?;
-        assert_eq!(endpoint, second, "{session}: the other is down");
+        let server = server_of_new_session(api, session, LONG_RUNNING).await?;
+        assert_eq!(server, second, "{session}: the other is down");
         until_running(api, session, 1).await?;
     }
 
     down.set_mode(Mode::Open);
-    until_endpoint_state(api, &first, "UP").await?;
+    until_server_state(api, &first, "UP").await?;
     assert_eq!(
-        endpoint_of_new_session(api, "g", LONG_RUNNING).await?,
+        server_of_new_session(api, "g", LONG_RUNNING).await?,
         first,
         "it is back"
     );
@@ -104,31 +101,24 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
 }
 
 /// Runs `libra admin servers …` against a coordinator.
-async fn run_endpoints_command(coordinator: &Libra, arguments: &[&str]) -> Result<CommandOutput> {
+async fn run_servers_command(coordinator: &Libra, arguments: &[&str]) -> Result<CommandOutput> {
     let address = format!("127.0.0.1:{}", coordinator.grpc());
     let before = ["admin", "--endpoint", &address, "servers"];
     libra(&[&before, arguments].concat()).await
 }
 
 #[tokio::test]
-async fn an_endpoint_is_added_with_its_own_slots_and_another_is_drained_and_removed() -> Result<()>
-{
+async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let coordinator = Libra::on(&first).set("libra.session.mode", "ISOLATED");
     let coordinator = coordinator.start().await?;
     let api = &coordinator.api;
-    assert_eq!(
-        endpoint_of_new_session(api, "a", LONG_RUNNING).await?,
-        first
-    );
+    assert_eq!(server_of_new_session(api, "a", LONG_RUNNING).await?, first);
 
     let add = ["add", &second, "--slots", "1"];
-    run_endpoints_command(&coordinator, &add).await?.expect(0)?;
-    until_endpoint_state(api, &second, "UP").await?;
-    assert_eq!(
-        endpoint_of_new_session(api, "b", LONG_RUNNING).await?,
-        second
-    );
+    run_servers_command(&coordinator, &add).await?.expect(0)?;
+    until_server_state(api, &second, "UP").await?;
+    assert_eq!(server_of_new_session(api, "b", LONG_RUNNING).await?, second);
     until_running(api, "b", 1).await?;
     let waits = api.submit("b", &Submit::sql("SELECT 1")).await?;
     let waits = api.statement(&waits.job_id).await?;
@@ -136,27 +126,25 @@ async fn an_endpoint_is_added_with_its_own_slots_and_another_is_drained_and_remo
     assert_eq!(
         waiting_for.reason,
         WaitReason::Slot,
-        "the endpoint has one slot"
+        "the server has one slot"
     );
 
-    run_endpoints_command(&coordinator, &["drain", &first])
+    run_servers_command(&coordinator, &["drain", &first])
         .await?
         .expect(0)?;
     for session in ["c", "d"] {
         assert_eq!(
-            endpoint_of_new_session(api, session, LONG_RUNNING).await?,
+            server_of_new_session(api, session, LONG_RUNNING).await?,
             second
         );
     }
     until_running(api, "a", 1).await?;
     let remove = ["remove", &first, "--yes"];
-    run_endpoints_command(&coordinator, &remove)
+    run_servers_command(&coordinator, &remove)
         .await?
         .expect(1)?;
     let force = ["remove", &first, "--yes", "--force"];
-    run_endpoints_command(&coordinator, &force)
-        .await?
-        .expect(0)?;
+    run_servers_command(&coordinator, &force).await?.expect(0)?;
     assert_eq!(api.session("a").await?.state, SessionState::Failed);
     Ok(())
 }
@@ -188,7 +176,7 @@ async fn a_pool_runs_on_the_addresses_of_its_group_with_its_sharing_level() -> R
         );
         assert_eq!(node.api.server_of(session).await?["id"], *address);
     }
-    let refused = run_endpoints_command(&node, &["add", &second])
+    let refused = run_servers_command(&node, &["add", &second])
         .await?
         .expect(2)?;
     assert!(refused.err.contains("etl, which has"), "{refused:?}");
@@ -196,24 +184,24 @@ async fn a_pool_runs_on_the_addresses_of_its_group_with_its_sharing_level() -> R
 }
 
 #[tokio::test]
-async fn the_shared_session_leaves_a_drained_endpoint_when_it_is_idle() -> Result<()> {
+async fn the_shared_session_leaves_a_drained_server_when_it_is_idle() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let coordinator = Libra::on(&first).start().await?;
     let api = &coordinator.api;
     let holds = Submit::sql(format!("/* stub: {LONG_RUNNING} */ SELECT 1"));
     let running = api.submit("default", &holds).await?;
     until_running(api, "default", 1).await?;
-    run_endpoints_command(&coordinator, &["add", &second])
+    run_servers_command(&coordinator, &["add", &second])
         .await?
         .expect(0)?;
-    run_endpoints_command(&coordinator, &["drain", &first])
+    run_servers_command(&coordinator, &["drain", &first])
         .await?
         .expect(0)?;
-    assert_eq!(api.session("default").await?.endpoint, first, "it is busy");
+    assert_eq!(api.session("default").await?.server, first, "it is busy");
 
     api.cancel("default", &running.job_id).await?;
     until("the session to move", TIME_LIMIT, || async {
-        Ok(api.session("default").await?.endpoint == second)
+        Ok(api.session("default").await?.server == second)
     })
     .await?;
     let ended = api
@@ -225,7 +213,7 @@ async fn the_shared_session_leaves_a_drained_endpoint_when_it_is_idle() -> Resul
 }
 
 #[tokio::test]
-async fn sessions_leave_drained_endpoints_with_their_state_also_if_the_server_is_down() -> Result<()>
+async fn sessions_leave_drained_servers_with_their_state_also_if_the_server_is_down() -> Result<()>
 {
     let settings = Settings {
         plug_in: true,
@@ -262,15 +250,15 @@ async fn sessions_leave_drained_endpoints_with_their_state_also_if_the_server_is
     let until_moved = async |session| {
         until("the session to move", TIME_LIMIT, || async {
             let session = api.session(session).await?;
-            Ok(session.endpoint == second && session.state == SessionState::Idle)
+            Ok(session.server == second && session.state == SessionState::Idle)
         })
         .await
     };
 
-    run_endpoints_command(&coordinator, &["add", &second])
+    run_servers_command(&coordinator, &["add", &second])
         .await?
         .expect(0)?;
-    let drained = run_endpoints_command(&coordinator, &["drain", &first]).await?;
+    let drained = run_servers_command(&coordinator, &["drain", &first]).await?;
     let drained = drained.expect(0)?;
     assert!(
         drained.out.contains("large") && !drained.out.contains("small"),
@@ -281,7 +269,7 @@ async fn sessions_leave_drained_endpoints_with_their_state_also_if_the_server_is
     let answer = api.try_submit("small", &read, 30).await?;
     assert!(answer.headers.contains_key("Libra-Session-Moved"));
     assert_eq!(answer.json::<Statement>(&[200])?.rows(), [[7]]);
-    assert_eq!(api.session("large").await?.endpoint, first);
+    assert_eq!(api.session("large").await?.server, first);
 
     stubs[0].configure(|settings| settings.context_stopped = true);
     until_moved("large").await?;
@@ -306,10 +294,10 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
         api.run(&format!("s{number}"), &sql(""), TIME_LIMIT).await?;
     }
     for (stub, target) in stubs.iter().zip(&targets) {
-        run_endpoints_command(&coordinator, &["add", target])
+        run_servers_command(&coordinator, &["add", target])
             .await?
             .expect(0)?;
-        until_endpoint_state(api, target, "UP").await?;
+        until_server_state(api, target, "UP").await?;
         // A session opens with this call, so each restore takes a while.
         stub.faults().add(Fault {
             method: Method::AnalyzePlan,
@@ -319,7 +307,7 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
             times: u32::MAX,
         });
     }
-    run_endpoints_command(&coordinator, &["drain", &old.connection_string()])
+    run_servers_command(&coordinator, &["drain", &old.connection_string()])
         .await?
         .expect(0)?;
     let spread = until_some("all sessions to move", TIME_LIMIT, || async {
@@ -327,7 +315,7 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
         let sessions = listed["sessions"].as_array().context("no sessions")?;
         let count = |field, value: &str| sessions.iter().filter(|it| it[field] == value).count();
         assert!(count("state", "starting") <= 2, "{listed}");
-        let spread = targets.each_ref().map(|it| count("endpoint", it));
+        let spread = targets.each_ref().map(|it| count("server", it));
         Ok((spread[0] + spread[1] == 8).then_some(spread))
     })
     .await?;
@@ -363,14 +351,14 @@ async fn drain_under_a_busy_client(settings: Settings) -> Result<()> {
     .await?;
     let coordinator = Libra::on(&old).start().await?;
     let api = &coordinator.api;
-    run_endpoints_command(&coordinator, &["add", &next])
+    run_servers_command(&coordinator, &["add", &next])
         .await?
         .expect(0)?;
-    until_endpoint_state(api, &next, "UP").await?;
+    until_server_state(api, &next, "UP").await?;
     let is_drained = Cell::new(false);
     let drain = async {
         until_running(api, "default", 1).await?;
-        run_endpoints_command(&coordinator, &["drain", &old])
+        run_servers_command(&coordinator, &["drain", &old])
             .await?
             .expect(0)?;
         is_drained.set(true);
@@ -388,15 +376,15 @@ async fn drain_under_a_busy_client(settings: Settings) -> Result<()> {
         api.submit("default", &sql(LONG_RUNNING)).await
     };
     tokio::try_join!(drain, client)?;
-    assert_eq!(api.session("default").await?.endpoint, next);
+    assert_eq!(api.session("default").await?.server, next);
     Ok(())
 }
 
 #[tokio::test]
 async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
-    let endpoint = stub.connection_string();
-    let libra = Libra::on(&endpoint).start().await?;
+    let server = stub.connection_string();
+    let libra = Libra::on(&server).start().await?;
     let api = &libra.api;
     let statement = Submit::sql("SELECT 1");
     assert_eq!(
@@ -406,7 +394,7 @@ async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> 
 
     // The process still runs, and its port is open.
     stub.configure(|settings| settings.context_stopped = true);
-    until_endpoint_state(api, &endpoint, "DOWN").await?;
+    until_server_state(api, &server, "DOWN").await?;
     let refusal = api
         .try_submit("default", &statement, 0)
         .await?
@@ -418,7 +406,7 @@ async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> 
     );
 
     stub.configure(|settings| settings.context_stopped = false);
-    until_endpoint_state(api, &endpoint, "UP").await?;
+    until_server_state(api, &server, "UP").await?;
     assert_eq!(
         api.run("default", &statement, TIME_LIMIT).await?.state,
         State::Succeeded
@@ -434,12 +422,12 @@ async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> 
         .start()
         .await?;
     let api = &libra.api;
-    until_endpoint_state(api, &first, "UP").await?;
-    until_endpoint_state(api, &second, "UP").await?;
-    for (session, endpoint) in [("a", &first), ("b", &second)] {
+    until_server_state(api, &first, "UP").await?;
+    until_server_state(api, &second, "UP").await?;
+    for (session, server) in [("a", &first), ("b", &second)] {
         assert_eq!(
-            &endpoint_of_new_session(api, session, LONG_RUNNING).await?,
-            endpoint
+            &server_of_new_session(api, session, LONG_RUNNING).await?,
+            server
         );
         until_running(api, session, 1).await?;
     }
@@ -551,11 +539,11 @@ async fn a_waiting_session_moves_only_to_a_server_with_the_same_catalog() -> Res
         .set("libra.scheduler.slots", 1);
     let coordinator = coordinator.start().await?;
     let api = &coordinator.api;
-    let add = async |endpoint: &str| {
-        run_endpoints_command(&coordinator, &["add", endpoint])
+    let add = async |server: &str| {
+        run_servers_command(&coordinator, &["add", server])
             .await?
             .expect(0)?;
-        until_endpoint_state(api, endpoint, "UP").await
+        until_server_state(api, server, "UP").await
     };
     let view = Submit::sql("CREATE TEMP VIEW mine AS SELECT 7");
     api.run("waiter", &view, TIME_LIMIT).await?;
@@ -577,7 +565,7 @@ async fn a_waiting_session_moves_only_to_a_server_with_the_same_catalog() -> Res
 
     add(&equal).await?;
     assert_eq!(api.ended(&job, TIME_LIMIT).await?.state, State::Succeeded);
-    assert_eq!(api.session("waiter").await?.endpoint, equal);
-    assert_eq!(api.session("holder").await?.endpoint, full);
+    assert_eq!(api.session("waiter").await?.server, equal);
+    assert_eq!(api.session("holder").await?.server, full);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Spark applications: taken, launched, lost and ended with their sessions.
+//! Exclusive servers: taken, launched, lost and ended with their sessions.
 
 use std::collections::BTreeMap;
 
@@ -11,29 +11,29 @@ fn conf(memory: &str) -> BTreeMap<String, String> {
     BTreeMap::from([("spark.executor.memory".to_owned(), memory.to_owned())])
 }
 
-fn create_with(session: &str, application: &str, memory: &str) -> Kind {
+fn create_with(session: &str, server: &str, memory: &str) -> Kind {
     Kind::CreateSession(CreateSession {
-        endpoint: format!("application/{session}"),
-        application: Some(NewServer {
-            id: application.to_owned(),
+        server: format!("session/{session}"),
+        new_server: Some(NewServer {
+            id: server.to_owned(),
             conf: conf(memory),
         }),
         reopen: true,
-        ..create_session(session, &format!("spark-of-{application}"))
+        ..create_session(session, &format!("spark-of-{server}"))
     })
 }
 
-fn put(application: ServerRecord) -> Kind {
-    let application = Some(ServerRecord {
-        revision: application.revision + 1,
-        ..application
+fn put(record: ServerRecord) -> Kind {
+    let record = Some(ServerRecord {
+        revision: record.revision + 1,
+        ..record
     });
     Kind::PutServer(PutServer {
-        server: application.map(Box::new),
+        server: record.map(Box::new),
     })
 }
 
-fn standby(id: &str, memory: &str) -> ServerRecord {
+fn spare(id: &str, memory: &str) -> ServerRecord {
     ServerRecord {
         id: id.to_owned(),
         state: ServerState::Starting.into(),
@@ -54,7 +54,7 @@ fn lost(id: &str, next: &str) -> Kind {
     Kind::EndServer(EndServer {
         lost: true,
         next: Some(NextServer {
-            application_id: next.to_owned(),
+            server_id: next.to_owned(),
             spark_session_id: format!("spark-of-{next}"),
         }),
         ..end(id)
@@ -77,7 +77,7 @@ impl Bench {
         self.registry.server(id).cloned().unwrap_or_default()
     }
 
-    /// Reports the application as ready, as its driver does.
+    /// Reports the server as ready, as its driver does.
     fn ready(&mut self, id: &str) {
         let known = self.server(id);
         self.done(put(ServerRecord {
@@ -87,21 +87,21 @@ impl Bench {
         }));
     }
 
-    fn application_of(&self, session: &str) -> &str {
-        &self.session(session).application_id
+    fn server_of(&self, session: &str) -> &str {
+        &self.session(session).exclusive_server_id
     }
 }
 
 #[test]
-fn a_session_takes_the_standby_that_has_its_settings_and_is_ready() {
+fn a_session_takes_the_spare_that_has_its_settings_and_is_ready() {
     let mut bench = bench();
     for (id, memory) in [("s1", "1g"), ("s2", "1g"), ("s3", "2g")] {
-        bench.done(put(standby(id, memory)));
+        bench.done(put(spare(id, memory)));
     }
     bench.ready("s2");
     for (session, memory, taken) in [("a", "1g", "s2"), ("b", "1g", "s1"), ("c", "1g", "own-c")] {
         bench.done(create_with(session, &format!("own-{session}"), memory));
-        assert_eq!(bench.application_of(session), taken);
+        assert_eq!(bench.server_of(session), taken);
         assert_eq!(bench.server(taken).session_id, session);
     }
 }
@@ -109,7 +109,7 @@ fn a_session_takes_the_standby_that_has_its_settings_and_is_ready() {
 #[test]
 fn who_has_not_seen_the_last_change_changes_nothing() {
     let mut bench = bench();
-    bench.done(put(standby("s", "1g")));
+    bench.done(put(spare("s", "1g")));
     let seen = bench.server("s");
     bench.done(create_with("a", "own", "1g"));
     let refused = bench.code(put(seen.clone()));
@@ -120,7 +120,7 @@ fn who_has_not_seen_the_last_change_changes_nothing() {
         ..end("s")
     });
     assert_eq!(bench.code(late), RejectionCode::StaleServer);
-    // The application cannot be given to another session this way.
+    // The server cannot be given to another session this way.
     let stolen = ServerRecord {
         session_id: "b".to_owned(),
         ..bench.server("s")
@@ -129,7 +129,7 @@ fn who_has_not_seen_the_last_change_changes_nothing() {
 }
 
 #[test]
-fn an_application_ends_with_its_session_and_is_kept_until_it_is_gone() {
+fn a_server_ends_with_its_session_and_is_kept_until_it_is_gone() {
     let mut bench = bench();
     bench.done(create_with("a", "x", "1g"));
     bench.ready("x");
@@ -141,17 +141,17 @@ fn an_application_ends_with_its_session_and_is_kept_until_it_is_gone() {
     let ending = bench.server("x");
     assert_eq!(ending.state(), ServerState::Ending);
     assert_eq!((ending.session_id.as_str(), ending.lost), ("", false));
-    assert_eq!(bench.application_of("a"), "");
+    assert_eq!(bench.server_of("a"), "");
     assert!(bench.changed(remove("x")));
     assert!(!bench.changed(remove("x")));
-    // An application that was never launched leaves no record.
+    // A server that was never launched leaves no record.
     bench.done(create_with("a", "y", "1g"));
     bench.done(close("a"));
     assert_eq!(bench.registry.launched_servers().count(), 0);
 }
 
 #[test]
-fn a_lost_driver_ends_what_runs_and_its_session_goes_on_in_another_application() {
+fn a_lost_driver_ends_what_runs_and_its_session_continues_on_another_server() {
     let mut bench = bench();
     bench.done(create_with("a", "x", "1g"));
     bench.ready("x");
@@ -168,7 +168,7 @@ fn a_lost_driver_ends_what_runs_and_its_session_goes_on_in_another_application()
     assert_eq!(session.resets.len(), 1);
     let next = bench.server("y");
     assert_eq!((next.session_id.as_str(), next.conf), ("a", conf("1g")));
-    // The lost application counts as a session until it is removed.
+    // The lost server counts as a session until it is removed.
     bench.done(create_with("b", "z", "1g"));
     let refused = bench.code(create_with("c", "w", "1g"));
     assert_eq!(refused, RejectionCode::TooManySessions);

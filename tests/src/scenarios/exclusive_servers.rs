@@ -1,9 +1,9 @@
-//! Kills drivers, starting applications and coordinators at random, while each session has its own
-//! Spark application.
+//! Kills drivers, starting servers and coordinators at random, while each session has its own
+//! Spark server.
 //!
 //! Clients append markers to a table on disk. At the end, each marker must be in the table as often
-//! as the state of its statement says. The master must never have had two applications of one
-//! session at the same time, and no application or driver may be left over.
+//! as the state of its statement says. The master must never have had two servers of one
+//! session at the same time, and no driver may be left over.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::kill::targets::Targets;
 use crate::report::Report;
 use crate::scene::NOWHERE;
 
-/// Starting an application takes 30 s on two cores, and longer while others start.
+/// Starting a server takes 30 s on two cores, and longer while others start.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// Allowed overlap of a killed driver and its successor in the master's record: the master notices
 /// the death late.
@@ -34,9 +34,9 @@ const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
 /// Error classes that a statement may end with if its driver was killed.
 const EXPECTED: [&str; 2] = ["LIBRA_OUTCOME_UNKNOWN", "LIBRA_SESSION_RESET"];
 
-/// Kills drivers, launches and coordinators of sessions with own applications: 100 kills (short: 5).
+/// Kills drivers, launches and coordinators of sessions with own servers: 100 kills (short: 5).
 #[derive(Debug, clap::Args)]
-pub(super) struct Applications {
+pub(super) struct ExclusiveServers {
     /// Number of sessions, each with a client that works all the time.
     #[arg(long, default_value_t = 3)]
     sessions: u32,
@@ -45,7 +45,7 @@ pub(super) struct Applications {
 /// The error class of each marker's statement. `None` = it has succeeded.
 type Marks = BTreeMap<String, Option<String>>;
 
-impl Scenario for Applications {
+impl Scenario for ExclusiveServers {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let spark = Standalone::start(32, 20).await?;
         let table = tempfile::tempdir()?;
@@ -102,7 +102,7 @@ impl Scenario for Applications {
         if let Err(error) = spark.until_empty(TIME_LIMIT).await {
             report.broken(format!("left over: {error:#}"));
         }
-        check_applications(&spark, report).await
+        check_servers(&spark, report).await
     }
 }
 
@@ -122,10 +122,10 @@ fn check_marks(mut rows: BTreeMap<String, u64>, marks: &Marks, report: &mut Repo
     report.require("inserts: succeeded", 1);
 }
 
-/// Checks that no session had two applications at the same time.
-async fn check_applications(spark: &Standalone, report: &mut Report) -> Result<()> {
+/// Checks that no session had two servers at the same time.
+async fn check_servers(spark: &Standalone, report: &mut Report) -> Result<()> {
     let mut ended = spark.view().await?.ended;
-    report.add("applications launched", ended.len());
+    report.add("servers launched", ended.len());
     ended.sort_by(|a, b| (&a.name, a.started_ms).cmp(&(&b.name, b.started_ms)));
     for pair in ended.windows(2) {
         let [first, second] = pair else { continue };

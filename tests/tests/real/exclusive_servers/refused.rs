@@ -1,4 +1,4 @@
-//! Applications that Spark's cluster cannot start yet, and applications that it refuses.
+//! Servers that Spark's cluster cannot start yet, and servers that it refuses.
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Libra, SessionState, Standalone, Submit, until_some};

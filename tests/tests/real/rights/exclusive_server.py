@@ -1,4 +1,4 @@
-"""Rights in a Spark application that belongs to one session. See `users.py` for the arguments."""
+"""Rights in a session with an exclusive server. See `users.py` for the arguments."""
 
 from users import DENIED, call
 

@@ -2,8 +2,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn parsed(text: &str) -> Endpoint {
-    Endpoint::parse(text).unwrap()
+fn parsed(text: &str) -> ServerAddress {
+    ServerAddress::parse(text).unwrap()
 }
 
 #[test]
@@ -36,9 +36,9 @@ fn names_hosts_and_ports() {
             "http://127.0.0.1:1",
         ),
     ] {
-        let endpoint = parsed(text);
+        let address = parsed(text);
         assert_eq!(
-            (endpoint.name(), endpoint.uri().as_str()),
+            (address.name(), address.uri().as_str()),
             (name, uri),
             "{text}"
         );
@@ -47,13 +47,13 @@ fn names_hosts_and_ports() {
 
 #[test]
 fn parameters_are_decoded_and_the_unknown_ones_become_headers() {
-    let endpoint = parsed(
+    let address = parsed(
         "sc://h/;user_id=ann%20b;user_agent=me/1;X-Team=a%3Bb;token=s%3Dt;grpc_max_message_size=1048576",
     );
-    assert_eq!(endpoint.user_id(), "ann b");
-    assert_eq!(endpoint.user_agent(), "me/1");
-    assert_eq!(endpoint.max_message_bytes(), Some(1_048_576));
-    let headers: Vec<_> = endpoint
+    assert_eq!(address.user_id(), "ann b");
+    assert_eq!(address.user_agent(), "me/1");
+    assert_eq!(address.max_message_bytes(), Some(1_048_576));
+    let headers: Vec<_> = address
         .headers()
         .iter()
         .map(|(name, value)| (name.as_str(), value.to_str().unwrap()))
@@ -102,7 +102,7 @@ fn refusals_name_the_field_and_never_a_secret() {
         ("sc://h/;x-key-bin=hush", "x-key-bin", "…"),
         ("sc://h/;x=%FFhush", "x", "…"),
     ] {
-        let error = Endpoint::parse(text).unwrap_err();
+        let error = ServerAddress::parse(text).unwrap_err();
         assert_eq!(
             (error.field.as_str(), error.value.as_str()),
             (field, value),
@@ -118,8 +118,8 @@ fn refusals_name_the_field_and_never_a_secret() {
 
 #[test]
 fn debug_shows_no_secret() {
-    let endpoint = parsed("sc://h/;token=hush;x-api-key=hush");
-    let shown = format!("{endpoint:?} {endpoint}");
+    let address = parsed("sc://h/;token=hush;x-api-key=hush");
+    let shown = format!("{address:?} {address}");
     assert!(!shown.contains("hush"), "{shown}");
     assert!(shown.contains("x-api-key"), "{shown}");
 }
@@ -127,14 +127,14 @@ fn debug_shows_no_secret() {
 proptest! {
     #[test]
     fn any_text_is_parsed_or_refused(text in "(sc://)?[ -~é]{0,40}") {
-        if let Ok(endpoint) = Endpoint::parse(&text) {
-            let again = parsed(endpoint.name());
-            prop_assert_eq!(again.name(), endpoint.name());
+        if let Ok(address) = ServerAddress::parse(&text) {
+            let again = parsed(address.name());
+            prop_assert_eq!(again.name(), address.name());
         }
     }
 
     #[test]
     fn any_parameter_is_parsed_or_refused(text in "[ -~é]{0,40}") {
-        let _ = Endpoint::parse(&format!("sc://h/;{text}"));
+        let _ = ServerAddress::parse(&format!("sc://h/;{text}"));
     }
 }

@@ -20,10 +20,10 @@ const FORM: &str = "`sc://host[:port]/;name=value;…`";
 
 /// A connection string that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("endpoint `{endpoint}`: {field} `{value}` is not allowed: {allowed}")]
-pub struct EndpointError {
+#[error("server address `{address}`: {field} `{value}` is not allowed: {allowed}")]
+pub struct AddressError {
     /// The connection string without its parameters, because they may contain secrets.
-    pub endpoint: String,
+    pub address: String,
     /// The wrong part of the connection string, or the name of the wrong parameter.
     pub field: String,
     /// The value that is not allowed; `…` if it may be a secret.
@@ -33,7 +33,7 @@ pub struct EndpointError {
 
 /// A parsed connection string. Its `Debug` form shows no value that may be secret.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct ServerAddress {
     name: String,
     host: String,
     port: u16,
@@ -46,7 +46,7 @@ pub struct Endpoint {
     state: Optional<dyn StateSource>,
 }
 
-impl Endpoint {
+impl ServerAddress {
     /// Parses `sc://host:port/;name=value;…`. Known parameters are `token`, `use_ssl`, `user_id`,
     /// `user_agent` and `grpc_max_message_size`; any other parameter is sent as a request header, as Spark's
     /// clients do. Values are percent-decoded.
@@ -55,10 +55,10 @@ impl Endpoint {
     ///
     /// # Errors
     /// The error names the wrong part or parameter, its value, and what is allowed.
-    pub fn parse(text: &str) -> Result<Self, EndpointError> {
+    pub fn parse(text: &str) -> Result<Self, AddressError> {
         let shown = shown(text);
-        let refuse = |field: &str, value: &str, allowed| EndpointError {
-            endpoint: shown.clone(),
+        let refuse = |field: &str, value: &str, allowed| AddressError {
+            address: shown.clone(),
             field: field.to_owned(),
             value: value.to_owned(),
             allowed,
@@ -83,23 +83,23 @@ impl Endpoint {
         }
         let (host, port) = host_and_port(authority).map_err(|(f, v, a)| refuse(f, v, a))?;
         Parameters::read(tail)
-            .and_then(|parameters| parameters.into_endpoint(host, port))
+            .and_then(|parameters| parameters.into_address(host, port))
             .map_err(|(f, v, a)| refuse(&f, &v, a))
     }
 
-    /// `sc://host:port`: the endpoint without parameters, so without secrets.
+    /// `sc://host:port`: the address without parameters, so without secrets.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The same endpoint with another name for logs.
+    /// The same address with another name for logs.
     #[must_use]
     pub fn with_name(mut self, name: &str) -> Self {
         name.clone_into(&mut self.name);
         self
     }
 
-    /// The same endpoint with another Spark user for its sessions.
+    /// The same address with another Spark user for its sessions.
     #[must_use]
     pub fn with_user(mut self, user_id: &str) -> Self {
         user_id.clone_into(&mut self.user_id);
@@ -130,13 +130,13 @@ impl Endpoint {
         self.headers.iter().any(|(name, _)| name == "authorization")
     }
 
-    /// The same endpoint with an observer of its calls.
+    /// The same address with an observer of its calls.
     pub fn with_observer(mut self, observer: Arc<dyn CallObserver>) -> Self {
         self.observer = Optional(Some(observer));
         self
     }
 
-    /// The same endpoint with a source of the state that Libra's plug-in needs before it runs a statement.
+    /// The same address with a source of the state that Libra's plug-in needs before it runs a statement.
     pub fn with_state(mut self, source: Arc<dyn StateSource>) -> Self {
         self.state = Optional(Some(source));
         self
@@ -168,16 +168,16 @@ impl Endpoint {
     }
 }
 
-impl fmt::Display for Endpoint {
+impl fmt::Display for ServerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)
     }
 }
 
-impl fmt::Debug for Endpoint {
+impl fmt::Debug for ServerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let headers: Vec<_> = self.headers.iter().map(|(name, _)| name.as_str()).collect();
-        f.debug_struct("Endpoint")
+        f.debug_struct("ServerAddress")
             .field("name", &self.name)
             .field("use_ssl", &self.use_ssl)
             .field("user_id", &self.user_id)
@@ -268,7 +268,7 @@ impl Parameters {
         Ok(Self(parameters))
     }
 
-    fn into_endpoint(mut self, host: String, port: u16) -> Result<Endpoint, Refused> {
+    fn into_address(mut self, host: String, port: u16) -> Result<ServerAddress, Refused> {
         let has_token = self.0.contains_key("token");
         let use_ssl = match self.0.remove("use_ssl").as_deref() {
             None => has_token && port == HTTPS_PORT,
@@ -295,7 +295,7 @@ impl Parameters {
         let others = self.0.iter().map(|(name, value)| header(name, name, value));
         let headers = token.into_iter().chain(others).collect::<Result<_, _>>()?;
         let name = format!("sc://{}:{port}", bracketed(&host));
-        Ok(Endpoint {
+        Ok(ServerAddress {
             name,
             host,
             port,
@@ -340,5 +340,5 @@ fn header(
 }
 
 #[cfg(test)]
-#[path = "endpoint_tests.rs"]
+#[path = "address_tests.rs"]
 mod tests;

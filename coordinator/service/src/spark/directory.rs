@@ -1,4 +1,4 @@
-//! The Spark Connect endpoints: their names, their health, and the choice of an endpoint for a new session.
+//! The Spark Connect servers: their names, their health, and the choice of a server for a new session.
 //!
 //! The registry stores the names. A new cluster takes them from the configuration file of its first node. Secrets,
 //! such as tokens, are never in the registry: each node reads them from its own configuration file.
@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use libra_actors::spark::{CallObserver, Endpoint, EndpointError, Unusable};
+use libra_actors::spark::{AddressError, CallObserver, ServerAddress, Unusable};
 use libra_config::Config;
 use libra_proto::registry::{Driver, Members, ServerRecord, ServerState};
-use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parked_endpoint, stored_group};
+use libra_proto::types::{DEFAULT_GROUP, MAX_FAILED_STARTS, parking_name, stored_group};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use parking_lot::Mutex;
@@ -24,24 +24,24 @@ const FIXED_PREFIX: &str = "sc://";
 /// secrets.
 const PUBLIC_PARAMETERS: [&str; 4] = ["use_ssl", "user_id", "user_agent", "grpc_max_message_size"];
 
-/// All Spark Connect endpoints of the cluster, and which of them this node can reach. Cheap to clone: all clones share
+/// All Spark Connect servers of the cluster, and which of them this node can reach. Cheap to clone: all clones share
 /// the same data.
 #[derive(Clone)]
-pub struct Endpoints(Arc<Inner>);
+pub struct ServerDirectory(Arc<Inner>);
 
 struct Inner {
     raft: Handle,
-    /// The endpoints in this node's configuration file, in the order of the file.
-    own: Vec<Endpoint>,
+    /// The servers in this node's configuration file, in the order of the file.
+    own: Vec<ServerAddress>,
     admins: Members,
     observer: Option<Arc<dyn CallObserver>>,
     /// What the plug-ins must know, by server group.
     states: Mutex<BTreeMap<String, Arc<PluginState>>>,
     /// The id of the catalog of each server that has reported one.
     catalogs: Mutex<BTreeMap<String, String>>,
-    /// The result of the last attempt to connect, by the name of the endpoint.
+    /// The result of the last attempt to connect, by the name of the server.
     ports: Mutex<BTreeMap<String, PortState>>,
-    /// Names of endpoints that accept connections but run nothing, each with the reason.
+    /// Names of servers that accept connections but run nothing, each with the reason.
     dead: Mutex<BTreeMap<String, Defect>>,
 }
 
@@ -65,10 +65,10 @@ impl Defect {
         }
     }
 
-    /// Says what is wrong with the endpoint, and what helps.
-    pub fn describe(&self, endpoint: &str) -> String {
+    /// Says what is wrong with the server, and what helps.
+    pub fn describe(&self, server: &str) -> String {
         let Self { problem, cure, .. } = self;
-        format!("Libra cannot use {endpoint}: {problem}. An operator can help: {cure}")
+        format!("Libra cannot use {server}: {problem}. An operator can help: {cure}")
     }
 }
 
@@ -103,18 +103,20 @@ impl PortState {
     }
 }
 
-impl std::fmt::Debug for Endpoints {
+impl std::fmt::Debug for ServerDirectory {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Endpoints").field(&self.names()).finish()
+        f.debug_tuple("ServerDirectory")
+            .field(&self.names())
+            .finish()
     }
 }
 
-impl Endpoints {
-    /// Combines the endpoints in the registry with `own`, those from this node's configuration file. `observer` is
-    /// notified of every call to an endpoint.
+impl ServerDirectory {
+    /// Combines the servers in the registry with `own`, those from this node's configuration file. `observer` is
+    /// notified of every call to a server.
     pub fn new(
         raft: Handle,
-        own: Vec<Endpoint>,
+        own: Vec<ServerAddress>,
         config: &Config,
         observer: Option<Arc<dyn CallObserver>>,
     ) -> Self {
@@ -144,7 +146,7 @@ impl Endpoints {
         self.names_where(|_, it| it.is_fixed())
     }
 
-    /// [`Self::names`], and the endpoints of the exclusive servers that have a session and accept calls.
+    /// [`Self::names`], and the names of the exclusive servers that have a session and accept calls.
     pub fn with_exclusive(&self) -> Vec<String> {
         let mut names = self.names();
         self.0.raft.view(|registry| {
@@ -154,7 +156,7 @@ impl Endpoints {
             names.extend(
                 ready
                     .filter(|it| !it.session_id.is_empty())
-                    .map(ServerRecord::endpoint),
+                    .map(ServerRecord::name),
             );
         });
         names
@@ -186,7 +188,7 @@ impl Endpoints {
     /// The ids of the matching servers. Those in this node's configuration file come first, in the order of the file. If
     /// the registry has no servers yet, returns the names in the file.
     fn names_where(&self, matches: impl Fn(&Registry, &ServerRecord) -> bool) -> Vec<String> {
-        let own = self.0.own.iter().map(Endpoint::name);
+        let own = self.0.own.iter().map(ServerAddress::name);
         let mut names: Vec<String> = self.0.raft.view(|registry| {
             if registry.servers().next().is_none() {
                 return own.clone().map(str::to_owned).collect();
@@ -202,31 +204,31 @@ impl Endpoints {
         names
     }
 
-    /// Finds the connection for a session's endpoint, or for the id of a server. `None` if no server accepts calls there
+    /// Finds the address of the server with this name or id. `None` if no server accepts calls there
     /// now: the session is parked, or a launched server starts or has ended.
     ///
     /// # Errors
     /// A message that says why this node cannot connect.
-    pub fn of_session(&self, name: &str) -> Result<Option<Arc<Endpoint>>, String> {
+    pub fn of_session(&self, name: &str) -> Result<Option<Arc<ServerAddress>>, String> {
         let server = self
             .0
             .raft
             .view(|it| it.server_at(name).cloned())
             .unwrap_or_default();
-        let endpoint = match &server.driver {
-            _ if name.starts_with(FIXED_PREFIX) => self.fixed_endpoint(name, &server)?,
-            Some(driver) if server.state() == ServerState::Ready => endpoint_of_driver(driver)?
+        let address = match &server.driver {
+            _ if name.starts_with(FIXED_PREFIX) => self.fixed_address(name, &server)?,
+            Some(driver) if server.state() == ServerState::Ready => address_of_driver(driver)?
                 .with_name(if server.is_elastic() {
                     name
                 } else {
-                    "application"
+                    "the exclusive server"
                 }),
             _ => return Ok(None),
         };
-        let endpoint = endpoint.with_state(self.state_of(server.group()));
+        let address = address.with_state(self.state_of(server.group()));
         Ok(Some(Arc::new(match &self.0.observer {
-            Some(observer) => endpoint.with_observer(Arc::clone(observer)),
-            None => endpoint,
+            Some(observer) => address.with_observer(Arc::clone(observer)),
+            None => address,
         })))
     }
 
@@ -234,13 +236,13 @@ impl Endpoints {
     ///
     /// # Errors
     /// A message that says why this node cannot connect.
-    pub fn find(&self, name: &str) -> Result<Arc<Endpoint>, String> {
+    pub fn find(&self, name: &str) -> Result<Arc<ServerAddress>, String> {
         self.of_session(name)?
             .ok_or_else(|| format!("{name} has no address"))
     }
 
-    fn fixed_endpoint(&self, name: &str, server: &ServerRecord) -> Result<Endpoint, String> {
-        if let Some(own) = self.0.own.iter().find(|endpoint| endpoint.name() == name) {
+    fn fixed_address(&self, name: &str, server: &ServerRecord) -> Result<ServerAddress, String> {
+        if let Some(own) = self.0.own.iter().find(|it| it.name() == name) {
             return Ok(own.clone());
         }
         if server.has_secrets {
@@ -248,7 +250,7 @@ impl Endpoints {
                 "the token or the headers of {name} are missing in this node's file"
             ));
         }
-        Endpoint::parse(&format!("{name}/;{}", server.parameters))
+        ServerAddress::parse(&format!("{name}/;{}", server.parameters))
             .map_err(|error| error.to_string())
     }
 
@@ -300,7 +302,7 @@ impl Endpoints {
             .is_some_and(String::is_empty)
     }
 
-    /// Records the result of the last attempt to connect to an endpoint. Returns true if the result differs from the
+    /// Records the result of the last attempt to connect to a server. Returns true if the result differs from the
     /// previous result, or if this attempt was the first.
     pub fn set_port(&self, name: &str, port: PortState) -> bool {
         self.0.ports.lock().insert(name.to_owned(), port) != Some(port)
@@ -310,12 +312,12 @@ impl Endpoints {
         self.0.ports.lock().get(name) == Some(&PortState::Open)
     }
 
-    /// Whether the endpoint refuses connections, as far as this node knows.
+    /// Whether the server refuses connections, as far as this node knows.
     pub fn refuses_connections(&self, name: &str) -> bool {
         self.0.ports.lock().get(name) == Some(&PortState::Refused)
     }
 
-    /// The endpoints that refuse connections.
+    /// The servers that refuse connections.
     pub fn refusing(&self) -> Vec<String> {
         let ports = self.0.ports.lock();
         let refusing = ports
@@ -337,8 +339,8 @@ impl Endpoints {
         })
     }
 
-    /// The endpoint of the group's server with the least load. In a tie, the first one wins. If an elastic group has no
-    /// such server, returns the endpoint of its parked sessions.
+    /// The name of the group's server with the least load. In a tie, the first one wins. If an elastic group has no
+    /// such server, returns the name under which its sessions are parked.
     pub(crate) fn least_loaded(
         &self,
         group: &str,
@@ -361,10 +363,10 @@ impl Endpoints {
                 .map(|it| (load_of(registry, &it, arriving), it))
                 .collect()
         });
-        choose(loads, is_down).or_else(|| is_elastic.then(|| parked_endpoint(group)))
+        choose(loads, is_down).or_else(|| is_elastic.then(|| parking_name(group)))
     }
 
-    /// Records why an endpoint runs nothing although it accepts connections; `None` if the endpoint works. Returns
+    /// Records why a server runs nothing although it accepts connections; `None` if the server works. Returns
     /// true if the reason has changed.
     pub fn set_dead(&self, name: &str, reason: Option<&Defect>) -> bool {
         let mut dead = self.0.dead.lock();
@@ -375,18 +377,18 @@ impl Endpoints {
         before.as_ref() != reason
     }
 
-    /// Why an endpoint runs nothing although it accepts connections; `None` if the endpoint works.
+    /// Why a server runs nothing although it accepts connections; `None` if the server works.
     pub fn defect(&self, name: &str) -> Option<Defect> {
         self.0.dead.lock().get(name).cloned()
     }
 
-    /// Whether the endpoint accepts connections and runs statements; `None` before the first attempt to connect.
+    /// Whether the server accepts connections and runs statements; `None` before the first attempt to connect.
     pub fn is_up(&self, name: &str) -> Option<bool> {
         let port = self.0.ports.lock().get(name).copied()?;
         Some(port == PortState::Open && !self.0.dead.lock().contains_key(name))
     }
 
-    /// Names of the endpoints that refuse connections or run nothing.
+    /// Names of the servers that refuse connections or run nothing.
     pub fn down(&self) -> impl Iterator<Item = String> {
         let names = self.names().into_iter();
         names.filter(|name| self.is_up(name) == Some(false))
@@ -394,7 +396,7 @@ impl Endpoints {
 }
 
 /// The connection to a driver. Its port has no TLS, and requires the driver's token.
-fn endpoint_of_driver(driver: &Driver) -> Result<Endpoint, String> {
+fn address_of_driver(driver: &Driver) -> Result<ServerAddress, String> {
     let Driver {
         host, port, token, ..
     } = driver;
@@ -403,13 +405,13 @@ fn endpoint_of_driver(driver: &Driver) -> Result<Endpoint, String> {
     } else {
         host
     };
-    Endpoint::parse(&format!(
+    ServerAddress::parse(&format!(
         "sc://{host}:{port}/;authorization=Bearer%20{token}"
     ))
     .map_err(|error| error.to_string())
 }
 
-/// Returns the endpoints in a node's configuration file, as records for the registry.
+/// Returns the servers in a node's configuration file, as records for the registry.
 pub fn servers_of_file(config: &Config) -> Vec<ServerRecord> {
     let records = config.spark.fixed_servers().filter_map(|(group, remote)| {
         Some(ServerRecord {
@@ -421,12 +423,12 @@ pub fn servers_of_file(config: &Config) -> Vec<ServerRecord> {
     records.collect()
 }
 
-/// Converts the connection string of an endpoint into a record for the registry. The record contains no secrets.
+/// Converts the connection string of a server into a record for the registry. The record contains no secrets.
 ///
 /// # Errors
 /// When the connection string is not valid.
-pub(super) fn fixed_server(connection: &str) -> Result<ServerRecord, EndpointError> {
-    let endpoint = Endpoint::parse(connection)?;
+pub(super) fn fixed_server(connection: &str) -> Result<ServerRecord, AddressError> {
+    let address = ServerAddress::parse(connection)?;
     let parameters = connection.split(';').skip(1).filter(|it| !it.is_empty());
     let is_public = |parameter: &&str| {
         let name = parameter.split('=').next().unwrap_or_default();
@@ -436,11 +438,11 @@ pub(super) fn fixed_server(connection: &str) -> Result<ServerRecord, EndpointErr
     Ok(ServerRecord {
         parameters: public.join(";"),
         has_secrets: !secret.is_empty(),
-        ..ServerRecord::fixed(endpoint.name())
+        ..ServerRecord::fixed(address.name())
     })
 }
 
-/// The load of an endpoint. The endpoint with the smallest load gets the next session. `running` is compared first,
+/// The load of a server. The server with the smallest load gets the next session. `running` is compared first,
 /// then `waiting`, then `sessions`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Load {
@@ -459,13 +461,13 @@ fn choose(loads: Vec<(Load, String)>, is_down: impl Fn(&str) -> bool) -> Option<
     least.map(|(_, name)| name)
 }
 
-fn load_of(registry: &Registry, endpoint: &str, arriving: &[&str]) -> Load {
-    let arriving = arriving.iter().filter(|it| **it == endpoint).count();
-    let demand = registry.demand(endpoint);
+fn load_of(registry: &Registry, server: &str, arriving: &[&str]) -> Load {
+    let arriving = arriving.iter().filter(|it| **it == server).count();
+    let demand = registry.demand(server);
     Load {
         running: demand.taken,
         waiting: demand.pools.iter().map(|pool| pool.eligible).sum(),
-        sessions: registry.live_sessions_at(endpoint).count() + arriving,
+        sessions: registry.live_sessions_at(server).count() + arriving,
     }
 }
 

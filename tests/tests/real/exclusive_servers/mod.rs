@@ -1,4 +1,4 @@
-//! A Spark application for each session, on a real Standalone cluster.
+//! A Spark server for each session, on a real Standalone cluster.
 
 mod kubernetes;
 mod local;
@@ -22,10 +22,10 @@ async fn create_session(api: &Api, body: &Value) -> Result<Reply> {
         .await
 }
 
-/// Each session has its own application, and a fault in one does not affect the other: the first loses its driver, the
+/// Each session has its own server, and a fault in one does not affect the other: the first loses its driver, the
 /// second its coordinator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_sessions_have_applications_of_their_own_and_share_no_fate() -> Result<()> {
+async fn real_sessions_have_servers_of_their_own_and_share_no_fate() -> Result<()> {
     // The id of each session, and the memory of its executors in MiB.
     let sessions: &[(&str, u32)] = &[("ann", 512), ("bob", 576)];
     let spark = Standalone::start(16, 16).await?;
@@ -76,7 +76,7 @@ async fn real_sessions_have_applications_of_their_own_and_share_no_fate() -> Res
         .await?;
     }
 
-    // One driver dies: its session continues in another application, and the query runs again there.
+    // One driver dies: its session continues on another server, and the query runs again there.
     let long = Submit::sql("SELECT reflect('java.lang.Thread', 'sleep', bigint(12000))");
     let repeat = Submit::sql("SET spark.libra.repeatQueriesWithCode = true");
     api.run("ann", &repeat, TIME_LIMIT).await?;
@@ -92,7 +92,7 @@ async fn real_sessions_have_applications_of_their_own_and_share_no_fate() -> Res
     }
     let before = api.session("bob").await?;
     spark.kill_driver("ann")?;
-    // The coordinator that owns a session dies: the session's statement continues in the same application.
+    // The coordinator that owns a session dies: the session's statement continues on the same server.
     let owner = before.owner.node_id;
     cluster.kill9(owner)?;
     let api = cluster.any()?.clone();
@@ -101,7 +101,7 @@ async fn real_sessions_have_applications_of_their_own_and_share_no_fate() -> Res
         ensure!(ended.state == State::Succeeded, "{job}: {:?}", ended.error);
     }
     let after = api.session("bob").await?;
-    ensure!(after.epoch > before.epoch && after.endpoint == before.endpoint);
+    ensure!(after.epoch > before.epoch && after.server == before.server);
 
     let again = api.session("ann").await?;
     ensure!(
