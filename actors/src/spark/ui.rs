@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::server::bracketed;
+use super::address::bracketed;
 
 pub(super) const ENABLED: &str = "spark.ui.enabled";
 pub(super) const HOST: &str = "spark.driver.host";
