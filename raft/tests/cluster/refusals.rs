@@ -163,7 +163,8 @@ async fn messages_that_are_not_for_the_node() {
         group.handle(follower).status().leader == Some(NodeId(leader))
     })
     .await;
-    let mut client = RaftClient::new(connector.connect(&address(follower)).unwrap());
+    let endpoint = libra_raft::endpoint(&address(follower), Duration::from_secs(1)).unwrap();
+    let mut client = RaftClient::new(group.net.dial(9)(&endpoint));
     let mut passed_on = right;
     let envelope = passed_on.envelope.as_mut().unwrap();
     envelope.to_node = follower;
