@@ -176,7 +176,7 @@ pub(crate) fn encode_header(job: JobId, epoch: Epoch) -> Vec<u8> {
 
 /// A file does not have the expected header.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum BadHeader {
+pub(crate) enum BadHeader {
     /// The bytes are not a header.
     #[error("the header is damaged")]
     Damaged,
