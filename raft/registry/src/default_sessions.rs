@@ -5,7 +5,7 @@
 //! those that they have, and are closed then. No state is copied: a user who had state there is refused once.
 
 use libra_proto::registry::{Mode, SessionRecord, Sharing};
-use libra_proto::types::DEFAULT_GROUP;
+use libra_proto::types::{DEFAULT_GROUP, session_of_server};
 
 use super::lost_state;
 use super::records::SHARED_SESSION;
@@ -82,6 +82,14 @@ impl Registry {
     pub fn is_superseded(&self, id: &str) -> bool {
         is_user_default(id) && self.shares_default(group_of_default(id))
             || is_shared_default(id) && self.has_default_per_user(group_of_default(id))
+    }
+
+    /// Whether a user's `default` is on a shared server, although the level is now `server-per-user`. It must be closed,
+    /// because all new clients of its user would follow it there.
+    pub(super) fn lacks_own_server(&self, session: &SessionRecord) -> bool {
+        is_user_default(&session.session_id)
+            && session_of_server(&session.server).is_none()
+            && self.sharing(session.group()) == Sharing::ServerPerUser
     }
 
     /// Whether an ended `default` had state, and one of its users does not know yet that the state is gone. Such a

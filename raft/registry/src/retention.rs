@@ -97,7 +97,7 @@ impl Registry {
         if self.is_needed_by_guests(session) {
             return None;
         }
-        if self.is_superseded(&session.session_id) {
+        if self.is_superseded(&session.session_id) || self.lacks_own_server(session) {
             return Some(session.last_activity_ms);
         }
         let shared = session.mode() == Mode::Shared && is_shared_default(&session.session_id);

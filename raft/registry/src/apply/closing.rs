@@ -37,7 +37,9 @@ impl Step<'_> {
             self.registry.update_session(id, lost_state::discard_state);
         }
         // The reaper closes a superseded session like an idle one. Its users must hear the real reason.
-        let reason = if self.registry.is_superseded(id) {
+        let reason = if self.registry.is_superseded(id)
+            || self.registry.lacks_own_server(self.session(id)?)
+        {
             "the sharing level was changed"
         } else {
             &command.reason

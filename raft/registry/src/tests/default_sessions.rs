@@ -207,3 +207,15 @@ fn the_server_of_a_user_stays_while_a_client_uses_it() {
     bench.done(close("notebook@ann"));
     assert_eq!(bench.registry.idle_sessions(bench.now).len(), 1);
 }
+
+#[test]
+fn a_default_on_a_shared_server_is_closed_when_each_user_gets_a_server() {
+    let mut bench = bench(PerUser);
+    bench.done(Kind::CreateSession(create_session(
+        "default@ann",
+        "spark-1",
+    )));
+    assert_eq!(bench.registry.idle_sessions(bench.now).len(), 0);
+    bench.set_sharing("default", Sharing::ServerPerUser);
+    assert_eq!(bench.registry.idle_sessions(bench.now).len(), 1);
+}
