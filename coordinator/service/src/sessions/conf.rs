@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use libra_config::{BatchKey, Launch, Spark, ignored_commit_protocol};
+use libra_proto::registry::Sharing;
 use libra_proto::types::is_job_property;
 
 use crate::{Caller, FieldError, SessionService};
@@ -62,10 +63,8 @@ impl SessionService {
         mut conf: BTreeMap<String, String>,
     ) -> (BTreeMap<String, String>, Vec<String>) {
         let config = self.core.config();
-        let launch = self
-            .servers
-            .is_exclusive(&self.pools.group_for(caller, pool))
-            .then_some(&config.spark.launch);
+        let sharing = self.servers.sharing(&self.pools.group_for(caller, pool));
+        let launch = (sharing == Sharing::ServerPerSession).then_some(&config.spark.launch);
         let mut ignored: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         conf.retain(|key, value| {
             let reason = why_ignored(launch, key, value);

@@ -90,6 +90,7 @@ impl SessionService {
             }
         }
         self.client_session(&id)
+            .filter(|it| it.user == caller.user.as_str())
             .ok_or_else(|| ServiceError::unknown_session(&id))
     }
 

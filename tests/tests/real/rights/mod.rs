@@ -210,6 +210,20 @@ async fn long_real_rights_hold_in_exclusive_servers() -> Result<()> {
 }
 
 #[tokio::test]
+async fn long_real_each_user_has_a_server_and_reaches_no_other() -> Result<()> {
+    let node = with_logins(Libra::on("sc://127.0.0.1:1"))
+        .set("spark.server-groups.default.sharing", "server-per-user")
+        .set("spark.server-groups.default.max", 2)
+        .set("spark.launch.master", "local[1]")
+        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .env("SPARK_LOCAL_IP", "127.0.0.1")
+        .start()
+        .await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    run_users("real/rights/server_per_user.py", &node, &[&tokens]).await
+}
+
+#[tokio::test]
 async fn long_real_a_plug_in_for_another_spark_is_named_with_its_cure() -> Result<()> {
     const WHY: &str = "Libra's plug-in was built for Spark ";
     let home = std::env::var("LIBRA_TEST_SPARK_4_1").context("run `tests/run slow`")?;
