@@ -90,6 +90,12 @@ impl Binder {
         for assignment in layer {
             let name = match target(&assignment.path) {
                 Target::Key(key) => key.path.to_owned(),
+                // Two names of one key.
+                Target::Entry(map, entry)
+                    if map.path == "spark.server-groups" && entry == "default.addresses" =>
+                {
+                    "spark.remote".to_owned()
+                }
                 Target::Entry(map, entry) => format!("{}.{entry}", map.path),
                 Target::Section(_) | Target::Below(_) | Target::Unknown => assignment.path.clone(),
             };

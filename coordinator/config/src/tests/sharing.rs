@@ -126,3 +126,10 @@ fn invalid_combinations_are_refused_with_field_and_value() {
         assert!(error.contains(expected), "{group}: {error}");
     }
 }
+
+#[test]
+fn a_file_cannot_have_both_forms_of_the_default_addresses() {
+    let yaml = "spark.remote: [sc://a:1]\nspark.server-groups.default.addresses: [sc://b:1]";
+    let error = load(yaml, &[], &[]).err().unwrap();
+    assert!(error.contains("is given twice"), "{error}");
+}
