@@ -122,6 +122,8 @@ def check_metastore(coordinators, metastore, config):
 
 def check_server_groups(values, config):
     wanted = yaml.safe_load(values.read_text()).get("launch", {}).get("serverGroups")
+    if wanted and "default" in wanted:
+        wanted["default"]["source"] = "launcher"
     found = yaml.safe_load(config["data"]["application.yml"])["spark"].get("server-groups")
     expect(found == wanted, f"the server groups are {found}")
 

@@ -111,6 +111,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $_ := set $spark "server-groups" . -}}
 {{- end -}}
 {{- $defaults := dict -}}
+{{- if hasKey (.Values.launch.serverGroups | default dict) "default" -}}
+{{- $_ := set $defaults "server-groups" (dict "default" (dict "source" "launcher")) -}}
+{{- end -}}
 {{- with include "libra.metastore" . -}}
 {{- $uri := printf "thrift://%s.%s.svc.%s:9083" . $root.Release.Namespace $root.Values.clusterDomain -}}
 {{- $_ := set $defaults "catalog" (dict "metastore" $uri "warehouse" (include "libra.warehouse" $root)) -}}
