@@ -13,7 +13,9 @@ use libra_proto::registry::{
     Settings, Sharing, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord,
     Written,
 };
-use libra_proto::types::{BatchId, DEFAULT_GROUP, ErrorClass, JobId, parking_name, sorted_names};
+use libra_proto::types::{
+    BatchId, DEFAULT_GROUP, ErrorClass, JobId, parking_name, session_of_server, sorted_names,
+};
 use uuid::Uuid;
 
 use super::error::reject;
@@ -220,7 +222,9 @@ fn moved_servers(
     plan: &Plan,
 ) -> BTreeMap<String, String> {
     let sessions = backup.sessions.values();
-    let shared = sessions.filter(|session| session.exclusive_server_id.is_empty());
+    // An exclusive server is launched anew under its old name, so its guests stay with their host.
+    let shared = sessions
+        .filter(|it| it.exclusive_server_id.is_empty() && session_of_server(&it.server).is_none());
     let parked = shared.clone().filter_map(|session| {
         let settings = groups.get(session.group())?.settings.as_ref()?;
         settings
@@ -269,6 +273,7 @@ fn cleanups(backup: &Records, moved: &BTreeMap<String, String>) -> BTreeMap<JobI
                 .get(&it.server)
                 .is_some_and(ServerRecord::is_elastic)
         })
+        .filter(|(_, cleanup)| session_of_server(&cleanup.server).is_none())
         .filter(|(_, cleanup)| !moved.contains_key(&cleanup.server))
         .collect()
 }

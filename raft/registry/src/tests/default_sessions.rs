@@ -6,6 +6,7 @@ use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 
 use super::bench::*;
+use super::restores;
 
 const RESET: &str = "LIBRA_SESSION_RESET";
 
@@ -180,8 +181,8 @@ fn a_group_follows_the_level_of_default_unless_it_has_its_own() {
     assert_eq!(superseded(&bench), [true, false, false, true, false]);
 }
 
-#[test]
-fn the_server_of_a_user_stays_while_a_client_uses_it() {
+/// Ann has a server of her own, and a client on it.
+fn bench_with_guest() -> Bench {
     let mut bench = bench(Sharing::ServerPerUser);
     let server = libra_proto::types::exclusive_name("default@ann");
     bench.done(Kind::CreateSession(CreateSession {
@@ -198,6 +199,12 @@ fn the_server_of_a_user_stays_while_a_client_uses_it() {
         idle_timeout_ms: 0,
         ..create_session("notebook@ann", "spark-guest")
     }));
+    bench
+}
+
+#[test]
+fn the_server_of_a_user_stays_while_a_client_uses_it() {
+    let mut bench = bench_with_guest();
     bench.now += 86_400_000;
     assert_eq!(bench.registry.idle_sessions(bench.now).len(), 0);
     assert_eq!(
@@ -218,4 +225,16 @@ fn a_default_on_a_shared_server_is_closed_when_each_user_gets_a_server() {
     assert_eq!(bench.registry.idle_sessions(bench.now).len(), 0);
     bench.set_sharing("default", Sharing::ServerPerUser);
     assert_eq!(bench.registry.idle_sessions(bench.now).len(), 1);
+}
+
+#[test]
+fn a_restore_keeps_the_sessions_of_a_user_on_their_own_server() {
+    let old = bench_with_guest();
+    let records: Vec<_> = old.registry.snapshot().collect();
+    let mut new = bench(Sharing::ServerPerUser);
+    new.register(&[1]);
+    restores::restore(&mut new, &records, restores::end(0));
+    for id in ["default@ann", "notebook@ann"] {
+        assert_eq!(new.session(id).server, "session/default@ann");
+    }
 }
