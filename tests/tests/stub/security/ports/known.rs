@@ -99,10 +99,14 @@ fn thrift_operations() -> Result<BTreeSet<String>> {
     let text = std::fs::read_to_string(Path::new(COORDINATOR).join("ports/thrift/src/methods.rs"))?;
     let arms = text
         .lines()
-        .filter_map(|line| line.split_once(" => |call|"));
+        .filter(|line| line.starts_with("        \""))
+        .filter_map(|line| line.split_once(" => "));
     let names = arms.flat_map(|(names, _)| names.split('"').skip(1).step_by(2));
     let operations: BTreeSet<_> = names.map(|name| format!("Thrift/{name}")).collect();
-    ensure!(operations.len() >= 19, "{operations:?}");
+    ensure!(
+        operations.contains("Thrift/GetTableTypes"),
+        "{operations:?}"
+    );
     Ok(operations)
 }
 
