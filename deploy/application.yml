@@ -132,7 +132,7 @@ libra:
   # What agents may do through /mcp: read, write or off.
   mcp: read
   security:
-    # `[token, jwt, ldap, certificate]` or some of them; none = all is open; default: `[token]`, loopback: none.
+    # `[token, jwt, ldap, certificate]` or some of them; none = no login; default: `[token]`, loopback: none.
     # authentication:
     # Who may use a pool: `{reports: {groups: [g]}}`; `libra admin pools set` counts first.
     pools: {}

@@ -86,6 +86,7 @@ pub(super) fn bind(spark: &mut Spark, path: &str, value: &str) -> Result<(), Str
         let addresses = value.split(' ').map(read).collect::<Result<_, _>>()?;
         if name == DEFAULT_GROUP {
             spark.remote = addresses;
+            spark.fields_of_default_group.insert("addresses");
         } else {
             spark.addresses.insert(name.to_owned(), addresses);
         }

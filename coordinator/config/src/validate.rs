@@ -119,11 +119,13 @@ fn groups(config: &Config) -> Option<Contradiction> {
     let mut groups = server_groups::of_file(config, Sharing::Auto);
     groups.retain(|name, _| config.spark.server_groups.contains_key(name));
     groups.iter().find_map(|(name, settings)| {
+        let names_addresses = config.spark.addresses.contains_key(name)
+            || name == DEFAULT_GROUP && config.spark.fields_of_default_group.contains("addresses");
         let InvalidSetting {
             key,
             value,
             allowed,
-        } = if !settings.has_addresses && config.spark.addresses.contains_key(name) {
+        } = if !settings.has_addresses && names_addresses {
             InvalidSetting {
                 key: "source",
                 value: settings.source().to_owned(),

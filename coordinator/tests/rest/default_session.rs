@@ -148,7 +148,7 @@ async fn after_a_change_a_user_with_state_is_told_and_a_key_finds_its_statement(
     assert!(!refused.header("libra-session-reset").is_empty());
     assert_eq!(ann.submit("SELECT 1", &[]).await.json["state"], "queued");
     assert_eq!(
-        ann.listed("/api/v1/sessions", "sessions", "").await,
+        ann.listed("/api/v1/sessions", "sessions", "user").await,
         json!(["ann"])
     );
     node.stop().await;

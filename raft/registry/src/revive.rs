@@ -193,7 +193,7 @@ fn server_groups(present: &Records, backup: &Records) -> BTreeMap<String, Server
         .get_mut(DEFAULT_GROUP)
         .and_then(|it| it.settings.as_mut());
     if let Some((old, new)) = old.zip(new)
-        && (!new.is_exclusive() || new.sharing().mode() != old.sharing().mode())
+        && !new.is_exclusive()
     {
         new.set_sharing(Sharing::Auto.or_inherited(old.sharing()));
     }

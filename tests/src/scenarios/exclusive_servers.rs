@@ -66,6 +66,8 @@ impl Scenario for ExclusiveServers {
         }
         let mut dice = Dice::new(options.seed, 0);
         let progress = || ended.load(Ordering::Relaxed);
+        // On a busy machine, a short run would otherwise be over before the first insert.
+        until_progress(0, TIME_LIMIT, progress).await;
         for _ in 0..options.count(5, 100) {
             let before = progress();
             pause(&mut dice, PAUSE_MS).await;

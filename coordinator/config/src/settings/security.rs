@@ -15,7 +15,7 @@ use crate::proxies::{Proxy, hosts};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.security")]
 pub struct Security {
-    /// `[token, jwt, ldap, certificate]` or some of them; none = all is open; default: `[token]`, loopback: none.
+    /// `[token, jwt, ldap, certificate]` or some of them; none = no login; default: `[token]`, loopback: none.
     ///
     /// Empty = no authentication. `None` = the default, which depends on the listen addresses.
     #[key(list = |items| methods(items).map(Some))]

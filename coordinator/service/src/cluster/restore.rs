@@ -11,9 +11,10 @@ use libra_proto::admin::{BackupHeader, RestoreResponse, RestoreStart};
 use libra_proto::backup::{BackupReader, MalformedBackup, Part};
 use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::{
-    BatchRecord, RestoreBegin, RestoreEnd, RestorePart, SnapshotRecord, StatementRecord, applied,
-    command,
+    BatchRecord, Mode, RestoreBegin, RestoreEnd, RestorePart, SnapshotRecord, StatementRecord,
+    applied, command,
 };
+use libra_proto::types::DEFAULT_GROUP;
 use libra_storage::history::History;
 use prost::Message;
 use tempfile::TempDir;
@@ -135,6 +136,11 @@ impl ActiveRestore<'_> {
             self.counted.tokens_left_out += 1;
             return Ok(());
         }
+        if let Some(Entity::Header(header)) = &record.entity
+            && let Some(settings) = &header.settings
+        {
+            self.check_mode(settings.mode())?;
+        }
         self.count(&record);
         if self.start.dry_run {
             return Ok(());
@@ -168,6 +174,21 @@ impl ActiveRestore<'_> {
         self.buffered_bytes += bytes;
         self.buffered.push(record);
         Ok(())
+    }
+
+    /// A restore brings its session mode. Exclusive servers have a sharing level that fits only one mode.
+    fn check_mode(&self, mode: Mode) -> Result<(), ServiceError> {
+        let level = self.service.core.view(|it| it.sharing(DEFAULT_GROUP));
+        if !level.is_exclusive() || level.mode() == Some(mode) {
+            return Ok(());
+        }
+        let message = format!(
+            "the backup has the session mode {0}, but this cluster has the sharing level {1}; allowed: a new \
+             cluster with the mode {0}",
+            mode.label(),
+            level.label()
+        );
+        Err(ServiceError::new(ErrorCode::InvalidRequest, message))
     }
 
     fn count(&mut self, record: &SnapshotRecord) {

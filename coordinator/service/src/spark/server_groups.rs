@@ -85,7 +85,8 @@ impl ServerService {
             check(&config, &wanted)
                 .map_err(|it| ServiceError::invalid(it.key, it.value, it.allowed))?;
             let mut changed = false;
-            if present.as_ref() != Some(&wanted) {
+            // Until the registry has the group `default`, its present settings are only those of the file.
+            if revision == 0 || present.as_ref() != Some(&wanted) {
                 let put = PutServerGroup {
                     name: name.to_string(),
                     settings: Some(wanted),

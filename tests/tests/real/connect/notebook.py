@@ -18,11 +18,11 @@ from pyspark.sql.connect.session import SparkSession
 
 
 class Target(DefaultChannelBuilder):
-    address = os.environ.get("TARGET")
+    endpoint = os.environ.get("TARGET")
 
 
 def channels(url):
-    if Target.address:
+    if Target.endpoint:
         # Without this option, gRPC sends the whole list of addresses as the host name.
         authority = ("grpc.default_authority", "coordinators")
         # gRPC enlarges its flow-control window by what it measures. A fixed, large one makes each run the hard case.

@@ -163,3 +163,24 @@ async fn an_equal_write_of_an_agent_is_a_retry_only_in_the_same_group() -> Resul
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_another_session_mode_is_refused_by_exclusive_servers() -> Result<()> {
+    let (spark, folder) = (stub().await?, tempfile::tempdir()?);
+    let file = folder.path().join("isolated.backup").display().to_string();
+    let old = Libra::on(spark.connection_string())
+        .set("libra.session.mode", "ISOLATED")
+        .start()
+        .await?;
+    says(&old, &format!("backup {file}"), 0, "isolated.backup").await?;
+    let new = start_node(spark.connection_string(), folder.path()).await?;
+    let exclusive = "server-groups set default --source launcher --sharing server-per-user";
+    says(&new, exclusive, 0, "default").await?;
+    says(
+        &new,
+        &format!("restore {file} --yes"),
+        2,
+        "with the mode ISOLATED",
+    )
+    .await
+}

@@ -52,7 +52,8 @@ mod tests {
         });
         remove_hidden_fields(&mut body);
         let server = json!({
-            "id": "", "state": "unknown", "sessions": 0, "running": 0, "waiting": 0, "unreachable": false, "pinnedBy": []
+            "id": "", "state": "unknown", "sessions": 0, "running": 0, "waiting": 0, "unreachable": false, "pinnedBy": [],
+            "executors": 0, "serverGroup": "", "slots": 0
         });
         let expected = json!({
             "name": "", "kind": "unknown", "pools": [], "need": 0, "why": "", "servers": [server],
