@@ -1,11 +1,16 @@
 //! Selects free ports on 127.0.0.1.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::say;
+
+/// Below the ephemeral ports. An outgoing connection could take one of those before a server listens on it.
+const SPARE_PORTS: Range<u16> = 16_000..20_000;
 
 /// The ports that are selected so far. If another program takes a port before it is used, the program that needs the
 /// port reports an error.
@@ -38,16 +43,11 @@ impl Ports {
     }
 
     fn any(&mut self) -> Option<u16> {
-        // Listeners stay open until the search ends, so that the system offers new ports.
-        let mut listeners = Vec::new();
-        loop {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
-            let port = listener.local_addr().ok()?.port();
-            if self.selected.insert(port) {
-                return Some(port);
-            }
-            listeners.push(listener);
-        }
+        // The random start keeps apart two programs that start at the same time.
+        let count = SPARE_PORTS.len();
+        let start = RandomState::new().hash_one(()) as usize % count;
+        let mut candidates = SPARE_PORTS.cycle().skip(start).take(count);
+        candidates.find(|port| self.take_exactly(*port))
     }
 }
 
