@@ -2,6 +2,21 @@
 //!
 //! **Invariant:** a run takes all its random decisions from here.
 
+/// The seed of this run: `LIBRA_TEST_SEED`, or 1. Only the nightly run sets a new one.
+///
+/// # Panics
+///
+/// If the variable is not a number.
+pub fn seed() -> u64 {
+    let text = std::env::var("LIBRA_TEST_SEED").unwrap_or_else(|_| "1".to_owned());
+    let seed = text.parse();
+    assert!(
+        seed.is_ok(),
+        "LIBRA_TEST_SEED is '{text}'; it must be an unsigned 64-bit number"
+    );
+    seed.unwrap_or_default()
+}
+
 /// A random-number generator (SplitMix64).
 #[derive(Debug, Clone)]
 pub(crate) struct Dice(u64);

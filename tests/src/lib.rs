@@ -5,7 +5,7 @@
 
 pub mod chaos;
 mod checkers;
-mod dice;
+pub mod dice;
 mod evidence;
 pub mod figures;
 pub mod flood;
