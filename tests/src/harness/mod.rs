@@ -60,7 +60,7 @@ pub use ports::{free_port, free_ports};
 pub use process::{GroupProcess, Signal};
 pub use provider::IdentityProvider;
 pub use proxy::{Flow, Links};
-pub use pyspark::{pyspark, run_users, tokens_of_users};
+pub use pyspark::{pyspark, python_with_kit, run_users, tokens_of_users};
 pub use spark::{SharedSpark, SparkBuilder, SparkServer, build_plugin};
 pub use spark_rest::{SparkRest, Work};
 pub use standalone::{MasterApplication, MasterDriver, MasterView, Standalone};

@@ -15,13 +15,24 @@ use super::variables::required;
 /// Time limit for one script of [`run_users`]. It is long enough for many repetitions; nextest ends other tests earlier.
 const USERS_TIME_LIMIT: Duration = Duration::from_secs(1_800);
 
-/// A command that runs Python with the newest PySpark, pandas and Arrow.
+/// The folder with the Python package `libra_kit`.
+const KIT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
+
+/// A command that runs a Python interpreter, which can import `libra_kit`.
+#[must_use]
+pub fn python_with_kit(interpreter: &Path) -> Command {
+    let mut command = Command::new(interpreter);
+    command.env("PYTHONPATH", KIT);
+    command
+}
+
+/// A command that runs Python with `libra_kit`, the PySpark of `SPARK_HOME`, pandas and Arrow.
 ///
 /// # Errors
 /// If `LIBRA_TEST_CLIENTS` or `SPARK_HOME` is not set.
 pub fn pyspark() -> Result<Command> {
-    let packages = Path::new(&required("SPARK_HOME")?).join("..");
-    let mut command = Command::new(python()?);
+    let packages = format!("{KIT}:{}/..", required("SPARK_HOME")?);
+    let mut command = python_with_kit(&python()?);
     command
         .env("PYTHONPATH", packages)
         .env_remove("SPARK_HOME")
@@ -43,7 +54,7 @@ pub async fn run_users(script: &str, node: &Libra, arguments: &[&str]) -> Result
     let mut command = pyspark()?;
     command.arg(path.join(script)).arg(node.api.base());
     command.args([node.connect(), node.flight()].map(|port| format!("127.0.0.1:{port}")));
-    command.args(arguments).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.args(arguments);
     command.env("LIBRA_TEST_BIN", libra_binary()?);
     command.env("LIBRA_ADMIN_ENDPOINT", format!("127.0.0.1:{}", node.grpc()));
     let mut process = GroupProcess::start(script, command, &folder.path().join("log"))?;
@@ -54,7 +65,7 @@ pub async fn run_users(script: &str, node: &Libra, arguments: &[&str]) -> Result
     Ok(())
 }
 
-/// The tokens for `users.py` of `real/rights`, as JSON.
+/// The tokens for `libra_kit.users`, as JSON.
 ///
 /// # Errors
 /// See [`create_token`].

@@ -11,8 +11,8 @@ import time
 import traceback
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).parents[1] / "rights"))
-from users import DENIED, PORTS, TOKENS, call, check_query_only_reads, remote, rest, session  # noqa: E402, F401
+from libra_kit import DENIED
+from libra_kit.users import PORTS, TOKENS, call, check_query_only_reads, remote, rest, session
 
 # PySpark prints the server's stack trace of each error.
 logging.disable()

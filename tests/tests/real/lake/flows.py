@@ -7,7 +7,7 @@ from pathlib import Path
 from common import DENIED, SCHEMA, admin, equal, rest, run_cases, session
 from pyspark.pipelines.spark_connect_graph_element_registry import SparkConnectGraphElementRegistry
 from pyspark.pipelines.spark_connect_pipeline import create_dataflow_graph, start_run
-from users import fails
+from libra_kit import fails
 
 CATALOGS = {"delta": "spark_catalog", "iceberg": "ice"}
 SQL = {user: rest(user) for user in ("alice", "bob")}

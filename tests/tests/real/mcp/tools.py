@@ -7,8 +7,8 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).parents[1] / "rights"))
-from users import DENIED, REST, TOKENS, add_user, call, mcp, rest, tool  # noqa: E402
+from libra_kit import DENIED
+from libra_kit.users import REST, TOKENS, add_user, api, call, rest, tool
 
 ENDLESS = "SELECT max(xxhash64(id)) FROM range(0, 1000000000000, 1, 1)"
 
@@ -40,7 +40,7 @@ def rights():
     expect(tool("admin", "query", sql="INSERT INTO my_shop.orders VALUES (1, 1)"), DENIED, "This tool only reads")
     expect(tool("admin", "query", {"x-libra-user": "admins"}, sql="DROP TABLE my_shop.orders"), DENIED)
     expect(tool("reader", "execute", sql="SELECT 1"), "reading only")
-    assert "execute" not in [it["name"] for it in mcp("reader", "tools/list", {})["tools"]]
+    assert "execute" not in [it["name"] for it in api("reader").mcp("tools/list", {})["tools"]]
     for user in ("alice", "admin"):
         for name in ("result", "cancel"):
             expect(tool(user, name, jobId=job_of(listed)), "statement-not-found")
@@ -76,7 +76,7 @@ def long_texts():
 def arguments():
     for rows in ("2", 2.0):
         expect(tool("bob", "query", sql="FROM range(3)", rows=rows, sessionId="of n8n"), "rows 1 to 2 of 3")
-    answer = mcp("bob", "tools/call", {"name": "query", "arguments": {"sql": "SELECT 1", "limit": 1}})
+    answer = api("bob").mcp("tools/call", {"name": "query", "arguments": {"sql": "SELECT 1", "limit": 1}})
     expect(answer["content"][0]["text"], "Unknown arguments were ignored: limit.")
     expect(tool("admin", "execute", sql="DROP TABLE many", dryRun=True), "dryRun", "allowed")
     assert rest("admin")("SELECT count(*) FROM many") == [(12000,)]

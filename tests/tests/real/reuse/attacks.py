@@ -11,8 +11,8 @@ from pathlib import Path
 import pyarrow
 import pyarrow.parquet
 
-sys.path.append(str(Path(__file__).parents[1] / "rights"))
-from users import DENIED, REST, TOKENS, call, flight_connection
+from libra_kit import DENIED
+from libra_kit.users import REST, TOKENS, call, flight_connection
 
 TIME_LIMIT = 90
 

@@ -9,7 +9,8 @@ import time
 import traceback
 
 from pyspark.sql import SparkSession
-from users import DENIED, call, fails, remote, session, shell, through_all_ports
+from libra_kit import DENIED, fails
+from libra_kit.users import call, remote, session, shell, through_all_ports
 
 USERS = through_all_ports()
 ADMIN, ALICE, BOB = (USERS[name][0] for name in ("admin", "alice", "bob"))

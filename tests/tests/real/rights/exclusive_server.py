@@ -1,6 +1,7 @@
 """Rights in a session with an exclusive server. See `users.py` for the arguments."""
 
-from users import DENIED, call
+from libra_kit import DENIED
+from libra_kit.users import call
 
 CREATE = "CREATE TABLE mine (a INT) USING parquet"
 GRANT = {"right": "CREATE", "object": "spark_catalog.default", "to": "user:bob"}

@@ -15,7 +15,8 @@ from pathlib import Path
 
 from pyspark.ml.feature import Binarizer
 from pyspark.sql.functions import udf, udtf
-from users import DENIED, check_query_only_reads, session, through_all_ports
+from libra_kit import DENIED
+from libra_kit.users import check_query_only_reads, session, through_all_ports
 
 USERS = through_all_ports()
 FILES = Path(tempfile.mkdtemp())

@@ -17,7 +17,8 @@ from pathlib import Path
 from adbc_driver_flightsql import dbapi
 from pyhive import hive
 from pyspark.sql import SparkSession
-from users import DENIED, TOKENS, add_user, call, fails, rest, session, shell
+from libra_kit import DENIED, fails
+from libra_kit.users import TOKENS, add_user, call, rest, session, shell
 
 NODES = json.loads(sys.argv[5])
 FOLDER = Path(tempfile.mkdtemp())

@@ -5,7 +5,8 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
-from users import DENIED, call, fails, rest
+from libra_kit import DENIED, fails
+from libra_kit.users import call, rest
 
 ADMIN, BOB = rest("admin"), rest("bob")
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).parents[1] / "lake"))
 from common import SCHEMA, admin, equal, eventually, run_cases  # noqa: E402
-from users import DENIED, PORTS, add_user, call, fails, rest, session, shell  # noqa: E402
+from libra_kit import DENIED, fails
+from libra_kit.users import PORTS, add_user, call, rest, session, shell
 
 FORMATS = [it.split(":") for it in sys.argv[5:]]
 HOME = f"spark_catalog.{SCHEMA}"

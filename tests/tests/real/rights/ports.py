@@ -17,7 +17,8 @@ import traceback
 import zipfile
 from pathlib import Path
 
-from users import DENIED, PORTS, call, fails, flight_connection, remote, session, shell, through_all_ports
+from libra_kit import DENIED, fails
+from libra_kit.users import PORTS, call, flight_connection, remote, session, shell, through_all_ports
 
 # Libra records the tables of a statement some seconds after its end.
 RECORDED_WITHIN = 40

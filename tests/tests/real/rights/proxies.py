@@ -4,7 +4,8 @@ from urllib.error import HTTPError
 
 from adbc_driver_flightsql import dbapi
 from pyspark.sql import SparkSession
-from users import FLIGHT, TOKENS, add_user, fails, remote, tool
+from libra_kit import fails
+from libra_kit.users import FLIGHT, TOKENS, add_user, remote, tool
 
 WHO = "SELECT current_user()"
 

@@ -14,7 +14,8 @@ from pyspark.sql.functions import udf
 
 sys.path.append(str(Path(__file__).parents[1] / "lake"))
 from common import admin, alice, equal, eventually, run_cases  # noqa: E402
-from users import DENIED, PORTS, REST, TOKENS, add_user, call, fails, rest, session, shell  # noqa: E402
+from libra_kit import DENIED, fails
+from libra_kit.users import PORTS, REST, TOKENS, add_user, call, rest, session, shell
 
 TABLE = "spark_catalog.hr.salaries"
 ROUNDS = 40

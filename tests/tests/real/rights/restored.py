@@ -6,7 +6,8 @@ See `users.py` for the arguments.
 import os
 import traceback
 
-from users import DENIED, call, through_all_ports
+from libra_kit import DENIED
+from libra_kit.users import call, through_all_ports
 
 
 def is_refused(run, sql):

@@ -1,7 +1,8 @@
 """The level `server-per-user`, with at most two servers. See `users.py` for the arguments."""
 
 from pyspark.sql import SparkSession
-from users import call, fails, remote, rest
+from libra_kit import fails
+from libra_kit.users import call, remote, rest
 
 app_ids = set()
 for user in ("alice", "bob"):

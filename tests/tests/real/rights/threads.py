@@ -23,7 +23,8 @@ from pyspark.ml.feature import StandardScaler, VectorAssembler
 from pyspark.pipelines.spark_connect_graph_element_registry import SparkConnectGraphElementRegistry
 from pyspark.pipelines.spark_connect_pipeline import create_dataflow_graph, start_run
 from pyspark.sql import SparkSession
-from users import DENIED, call, fails, remote, rest, shell
+from libra_kit import DENIED, fails
+from libra_kit.users import call, remote, rest, shell
 
 logging.disable()
 POOLS = {"alice": "etl", "bob": "reports"}

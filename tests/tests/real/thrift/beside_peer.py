@@ -18,8 +18,7 @@ from pyhive import hive
 from TCLIService import ttypes
 
 HERE = Path(__file__).parent
-sys.path.append(str(HERE.parent / "rights"))
-from users import call, rest
+from libra_kit.users import call, rest
 
 LIBRA, PEER = map(int, sys.argv[5:7])
 HIVE_2, HIVE_4 = sys.argv[7:9]

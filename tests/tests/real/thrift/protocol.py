@@ -17,8 +17,7 @@ from pyhive import hive
 from TCLIService import ttypes
 from thrift.transport.THttpClient import THttpClient
 
-sys.path.append(str(Path(__file__).parents[1] / "rights"))
-from users import TOKENS, add_user, call, shell
+from libra_kit.users import TOKENS, add_user, call, shell
 
 PORT, CA = int(sys.argv[5]), sys.argv[6]
 SLOW = "SELECT reflect('java.lang.Thread', 'sleep', 100L) FROM range(0, 1200, 1, 1)"

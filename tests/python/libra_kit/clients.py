@@ -1,0 +1,112 @@
+"""Clients of the REST API, the endpoint for agents, and Spark Connect."""
+
+import json
+import re
+import urllib.error
+import urllib.request
+
+DENIED = "LIBRA_PERMISSION_DENIED"
+_WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class HttpError(Exception):
+    """A response with an error `status`. The message has its body."""
+
+    def __init__(self, status, message):
+        super().__init__(f"HTTP {status}: {message}")
+        self.status = status
+
+
+class StatementError(RuntimeError):
+    """A statement has failed or was cancelled."""
+
+
+def request(method, url, body=None, headers=None):
+    """Returns the open response, or raises `HttpError`. Bytes are sent as a form, any other body as JSON."""
+    headers = headers or {}
+    if body is not None and not isinstance(body, bytes):
+        body, headers = json.dumps(body).encode(), {"Content-Type": "application/json", **headers}
+    try:
+        return _WITHOUT_PROXY.open(urllib.request.Request(url, body, headers, method=method), timeout=600)
+    except urllib.error.HTTPError as error:
+        raise HttpError(error.code, f"{method} {url}: {error.read().decode()}") from None
+
+
+def fetch_json(method, url, body=None, headers=None):
+    """The body of the response to a `request`; None if it is empty."""
+    with request(method, url, body, headers) as response:
+        return json.loads(response.read() or "null")
+
+
+def has_ended(statement):
+    return statement["state"] not in ("queued", "running")
+
+
+class Rest:
+    """One user of the HTTP port at `url`, such as http://127.0.0.1:8080. Each request has the token and the headers."""
+
+    def __init__(self, url, token=None, headers=None):
+        self.url = url
+        self.headers = ({"Authorization": f"Bearer {token}"} if token else {}) | (headers or {})
+
+    def call(self, method, path, body=None):
+        """Calls a path below /api/v1. See `fetch_json`."""
+        return fetch_json(method, f"{self.url}/api/v1/{path}", body, self.headers)
+
+    def page(self, path):
+        """The text at a path such as /metrics, as a browser gets it."""
+        with request("GET", self.url + path, None, self.headers | {"Accept": "text/html, */*"}) as response:
+            return response.read().decode()
+
+    def submit(self, sql, wait=0, session="default", **fields):
+        """Returns the statement after at most `wait` seconds. `fields` are added to the request."""
+        return self.call("POST", f"sessions/{session}/statements?wait={wait}", {"code": sql, **fields})
+
+    def current(self, statement, wait=0):
+        return self.call("GET", f"statements/{statement['jobId']}?wait={wait}")
+
+    def cancel(self, statement):
+        return self.call("POST", f"statements/{statement['jobId']}/cancel")
+
+    def statements(self, state):
+        return self.call("GET", f"statements?state={state}")["statements"]
+
+    def ended(self, statement):
+        """Waits for the end of a statement, and returns it in any final state."""
+        while not has_ended(statement):
+            statement = self.current(statement, wait=40)
+        return statement
+
+    def run(self, sql, **fields):
+        """Returns the ended statement, also if it has failed."""
+        return self.ended(self.submit(sql, wait=40, **fields))
+
+    def rows_of(self, statement):
+        """Waits for a statement. Returns its rows as lists, or raises `StatementError`."""
+        statement = self.ended(statement)
+        if statement["state"] != "succeeded":
+            raise StatementError(statement.get("error", {}).get("message", statement))
+        return statement["result"]["rows"]
+
+    def sql(self, sql, **fields):
+        """Runs a statement. See `rows_of`."""
+        return self.rows_of(self.run(sql, **fields))
+
+    def mcp(self, method, params):
+        """The result of a request to the endpoint for agents."""
+        message = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+        return fetch_json("POST", f"{self.url}/mcp", message, self.headers)["result"]
+
+    def tool(self, name, **arguments):
+        """Calls a tool as an agent, waits for its statement, and returns the last text."""
+        text = self.mcp("tools/call", {"name": name, "arguments": arguments})["content"][0]["text"]
+        if waiting := re.match(r"(job-\d+) is ", text):
+            return self.tool("result", jobId=waiting[1], rows=arguments.get("rows"))
+        return text
+
+
+def spark_session(url):
+    """A new session of PySpark. PySpark is imported only here, because that takes seconds."""
+    from pyspark.sql.connect.session import SparkSession
+
+    return SparkSession.builder.remote(url).create()
