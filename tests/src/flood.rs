@@ -15,7 +15,6 @@ use libra_proto::spark::{
     ConfigRequest, ExecutePlanRequest, LocalRelation, Plan, ReattachOptions, Relation, UserContext,
     config_request, plan, relation,
 };
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -27,7 +26,7 @@ use uuid::Uuid;
 use crate::harness::{Api, Libra, Statement, libra, sleep_for};
 
 /// The flood uses this pool. It must be paused, so that statements and plans wait.
-pub const POOL: &str = "low-priority";
+const POOL: &str = "low-priority";
 
 /// Pause before the next attempt if the node names no time.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -35,40 +34,31 @@ const PAUSE: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How much the user tries to hold at the same time.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone)]
 pub struct Size {
     /// Requests whose bodies never end.
-    #[arg(long, default_value_t = 5_000)]
     pub requests: usize,
     /// Event streams.
-    #[arg(long, default_value_t = 3_000)]
     pub streams: usize,
     /// Connections that send nothing.
-    #[arg(long, default_value_t = 1_500)]
     pub silent: usize,
     /// Sessions of Spark Connect clients.
-    #[arg(long, default_value_t = 1_000)]
     pub sessions: usize,
     /// Queries that wait for a slot.
-    #[arg(long, default_value_t = 4)]
     pub plans: usize,
     /// Size of each query's plan, in MB.
-    #[arg(long, default_value_t = 150)]
     pub plan_mb: usize,
 }
 
 /// The node, and the user who floods it.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone)]
 pub struct Target {
     /// Address of REST.
-    #[arg(long)]
-    pub http: SocketAddr,
+    http: SocketAddr,
     /// Address of Spark Connect.
-    #[arg(long)]
-    pub connect: SocketAddr,
+    connect: SocketAddr,
     /// The user's token.
-    #[arg(long)]
-    pub token: String,
+    token: String,
 }
 
 impl Target {
@@ -87,29 +77,6 @@ impl Target {
 
     fn bearer(&self) -> String {
         format!("Bearer {}", self.token)
-    }
-}
-
-/// Floods a running coordinator as one user, until it is killed. `libra-bench flood` starts it.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Flood {
-    #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
-    size: Size,
-}
-
-impl Flood {
-    pub(crate) async fn run(&self) -> Result<()> {
-        let mut files = getrlimit(Resource::Nofile);
-        files.current = files.maximum;
-        setrlimit(Resource::Nofile, files)?;
-        let mut flood = start(&self.target, &self.size).await?;
-        // The tasks never end, unless one panics.
-        while let Some(ended) = flood.join_next().await {
-            ended?;
-        }
-        Ok(())
     }
 }
 

@@ -34,7 +34,6 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures::future::LocalBoxFuture;
 
 use crate::chaos::{Delay, check};
-use crate::flood::Flood;
 use crate::harness::Marker;
 use crate::report::Report;
 
@@ -126,10 +125,7 @@ const fn entry<S: Scenario>(name: &'static str) -> Entry {
 #[derive(Debug, Subcommand)]
 enum Tool {
     /// Checks a history file of the scenario `cluster` again.
-    Check {
-        history: PathBuf,
-    },
-    Flood(Flood),
+    Check { history: PathBuf },
     /// Holds the packets of a queue. The scenario `cluster` starts it.
     #[command(hide = true)]
     Delay(Delay),
@@ -199,7 +195,6 @@ pub async fn main() -> Result<ExitCode> {
             writeln!(io::stdout(), "{row}\nverdict: {}", row.verdict)?;
             return Ok(row.verdict.exit_code().into());
         }
-        Tool::Flood(flood) => flood.run().await?,
         Tool::Delay(delay) => delay.run().await?,
     }
     Ok(ExitCode::SUCCESS)

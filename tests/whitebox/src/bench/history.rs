@@ -1,7 +1,6 @@
 //! `libra-bench history`: compares searches, memory and throughput of a node with a million ended
 //! statements and one with ten thousand.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -14,14 +13,12 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::clients::{per_second, seconds};
 use super::process;
 use super::report::{Goal, Report};
-use super::sides::Through;
 use libra_tests::figures::{median, quantile};
 use libra_tests::harness::{Libra, restore_past};
 use libra_tests::scene::stub;
 use libra_tests::stub::process::StubProcess;
 
 const SMALL_HISTORY: u64 = 10_000;
-const SMALL: &str = "SELECT 1";
 const MONTH_MS: u64 = 30 * 24 * 3_600_000;
 const MAX_SEARCH_MS: Goal = Goal::AtMost(100.0);
 const MAX_PAGE_MS: Goal = Goal::AtMost(300.0);
@@ -153,7 +150,7 @@ fn statement(job: u64, at_ms: u64, random: &mut StdRng) -> StatementRecord {
             "INSERT INTO {from}_{part} SELECT * FROM {with}_{part} WHERE {c} >= '2026-03-0{}'",
             job % 9
         ),
-        _ => SMALL.to_owned(),
+        _ => "SELECT 1".to_owned(),
     };
     // A few users run most statements.
     let user = (random.random_range(0.0..1.0_f64).powi(3) * 1_000.0) as u32;
@@ -243,12 +240,8 @@ async fn throughput(options: &Options, sides: &[Side], report: &mut Report) -> R
     for turn in 0..=options.turns {
         for n in 0..sides.len() {
             let side = &sides[(n + turn) % sides.len()];
-            let through = Arc::new(Through::new(&side.libra.api, "default"));
-            let rate = per_second(options.clients, options.span, move || {
-                let through = Arc::clone(&through);
-                async move { through.run(SMALL).await.map(drop) }
-            });
-            let rate = rate.await?;
+            let nodes = std::slice::from_ref(&side.libra.api);
+            let rate = per_second(nodes, options.clients, options.span).await?;
             // The first turn is a warm-up.
             if turn > 0 {
                 report.row(MEASURE, turn, side.name, rate, "statements/s");

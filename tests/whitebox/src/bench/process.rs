@@ -19,7 +19,7 @@ pub(super) fn load() -> Result<f64> {
 pub(super) struct Memory {
     /// Current resident memory.
     pub(super) resident: f64,
-    /// Maximum resident memory since the start of the process, or since [`reset_peak`].
+    /// Maximum resident memory since the start of the process.
     pub(super) peak: f64,
 }
 
@@ -30,12 +30,6 @@ pub(super) fn memory(pid: u32) -> Result<Memory> {
         resident: megabytes(&text, "VmRSS:")?,
         peak: megabytes(&text, "VmHWM:")?,
     })
-}
-
-/// Resets the peak memory of a process.
-pub(super) fn reset_peak(pid: u32) -> Result<()> {
-    // Writing 5 resets the peak resident set size.
-    Ok(fs::write(format!("/proc/{pid}/clear_refs"), "5")?)
 }
 
 fn megabytes(status: &str, field: &str) -> Result<f64> {
@@ -64,7 +58,6 @@ mod tests {
     #[test]
     fn this_process_has_memory_and_uses_time() {
         let me = std::process::id();
-        reset_peak(me).unwrap();
         let memory = memory(me).unwrap();
         assert!(memory.resident > 0.1 && memory.peak >= memory.resident);
         assert!(cpu_seconds(me).unwrap() >= 0.0);

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use anyhow::Result;
-use libra_tests::figures::{median, quantile};
+use libra_tests::figures::median;
 use serde::Serialize;
 
 use super::process;
@@ -15,7 +15,7 @@ pub struct Row {
     pub measure: String,
     /// Number of the turn, from 0.
     pub turn: usize,
-    /// The measured side, such as `direct` or `libra`.
+    /// The measured side, such as `1 node` or `3 nodes`.
     pub side: &'static str,
     pub value: f64,
     pub unit: &'static str,
@@ -146,29 +146,6 @@ impl Report {
         for side in sides {
             let value = median(&self.values(measure, side));
             self.figure(format!("{measure}, {side}"), value, unit);
-        }
-    }
-
-    /// Adds the medians of `direct` and `libra`, and the median of their ratios.
-    pub(super) fn compare(&mut self, measure: &str, unit: &'static str, goal: Option<Goal>) {
-        self.medians(measure, &["direct", "libra"], unit);
-        let ratio = median(&self.ratios(measure, "libra", "direct"));
-        self.add(format!("{measure}, Libra to direct"), ratio, "", goal);
-    }
-
-    /// Adds the times of `direct` and `libra` at p50 and p99. Judges what Libra adds at p50, in ms.
-    pub(super) fn added_time(&mut self, measure: &str, goal: Goal) {
-        for (word, share, goal) in [("p50", 0.5, Some(goal)), ("p99", 0.99, None)] {
-            let [direct, libra] =
-                ["direct", "libra"].map(|side| quantile(&self.values(measure, side), share));
-            self.figure(format!("{measure}, direct, {word}"), direct, "ms");
-            self.figure(format!("{measure}, libra, {word}"), libra, "ms");
-            self.add(
-                format!("{measure}, added at {word}"),
-                libra - direct,
-                "ms",
-                goal,
-            );
         }
     }
 

@@ -6,7 +6,7 @@ use libra_tests::harness::SparkServer;
 use libra_tests::scenarios::preemption::run_script;
 
 use super::report::{Goal, Report};
-use super::script::Line;
+use super::script::add_rows;
 
 /// Explains the goals in `--help`.
 const EXPLAINED: &str = "\
@@ -77,15 +77,8 @@ async fn measure(name: &'static str, options: &Options) -> Result<Report> {
         spark = spark.with_two_executors();
     }
     let arguments = [options.tpch.clone()];
-    for line in run_script(spark, &format!("whitebox/src/bench/{name}.py"), &arguments)
-        .await?
-        .lines()
-    {
-        let line: Line = serde_json::from_str(line)?;
-        if let Some(side) = SIDES.into_iter().find(|side| *side == line.side) {
-            report.next_row(&line.measure, side, line.ms, "ms");
-        }
-    }
+    let output = run_script(spark, &format!("whitebox/src/bench/{name}.py"), &arguments).await?;
+    add_rows(&mut report, &output, &SIDES)?;
     let [idle, with, _] = SIDES.map(|side| report.values(SHORT, side));
     for (name, part, limit) in [("p50", 0.5, 4.0), ("p95", 0.95, 8.0)] {
         let (idle, with) = (quantile(&idle, part), quantile(&with, part));

@@ -5,7 +5,7 @@ use libra_tests::harness::SparkServer;
 use libra_tests::scenarios::preemption::run_script;
 
 use super::report::{Goal, Report};
-use super::script::Line;
+use super::script::add_rows;
 
 /// Explains the goals in `--help`.
 const EXPLAINED: &str = "\
@@ -40,15 +40,8 @@ pub async fn run(options: &Options) -> Result<Report> {
     };
     let peer = spark().thrift_server().start().await?;
     let arguments = [options.tpch.clone(), peer.port().to_string()];
-    for line in run_script(spark(), "whitebox/src/bench/reuse.py", &arguments)
-        .await?
-        .lines()
-    {
-        let line: Line = serde_json::from_str(line)?;
-        if let Some(side) = SIDES.into_iter().find(|side| *side == line.side) {
-            report.next_row(&line.measure, side, line.ms, "ms");
-        }
-    }
+    let output = run_script(spark(), "whitebox/src/bench/reuse.py", &arguments).await?;
+    add_rows(&mut report, &output, &SIDES)?;
     let sums = |report: &Report, measure: &str| {
         SIDES.map(|side| report.values(measure, side).iter().sum::<f64>())
     };

@@ -1,52 +1,25 @@
-//! Runs Python scripts that measure with unmodified clients.
+//! Reads the measurements that Python scripts print.
 
-use std::process::Stdio;
-
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use serde::Deserialize;
-use tokio::process::Command;
-use tokio::time::timeout;
 
-use super::sides::LIMIT;
+use super::report::Report;
 
 /// One line of output: the duration of one measurement.
 #[derive(Debug, Deserialize)]
-pub(super) struct Line {
-    pub(super) measure: String,
-    pub(super) side: String,
-    pub(super) ms: f64,
+struct Line {
+    measure: String,
+    side: String,
+    ms: f64,
 }
 
-impl Line {
-    /// Name of the side in reports: `direct` or `libra`.
-    pub(super) fn reported_side(&self) -> &'static str {
-        if self.side == "direct" {
-            "direct"
-        } else {
-            "libra"
+/// Adds a row for each line of a script's output that belongs to one of these sides.
+pub(super) fn add_rows(report: &mut Report, output: &str, sides: &[&'static str]) -> Result<()> {
+    for line in output.lines() {
+        let line: Line = serde_json::from_str(line)?;
+        if let Some(&side) = sides.iter().find(|side| **side == line.side) {
+            report.next_row(&line.measure, side, line.ms, "ms");
         }
     }
-}
-
-/// Runs a script and returns its measurements.
-pub(super) async fn run(
-    python: impl Into<Command>,
-    script: &str,
-    arguments: impl IntoIterator<Item = String>,
-) -> Result<Vec<Line>> {
-    let folder = tempfile::tempdir()?;
-    let path = folder.path().join("script.py");
-    std::fs::write(&path, script)?;
-    let mut command = python.into();
-    command
-        .arg(path)
-        .args(arguments)
-        .stderr(Stdio::inherit())
-        .kill_on_drop(true);
-    let ended = timeout(LIMIT, command.output());
-    let ended = ended.await.context("the clients do not end")??;
-    ensure!(ended.status.success(), "the clients: {}", ended.status);
-    let lines = String::from_utf8(ended.stdout)?;
-    let lines = lines.lines().map(serde_json::from_str);
-    Ok(lines.collect::<Result<_, _>>()?)
+    Ok(())
 }

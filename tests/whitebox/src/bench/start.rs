@@ -2,16 +2,18 @@
 //!
 //! The servers run in local mode, with the plug-in and a shared metastore. No cluster manager takes part.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_actors::spark::{Client, ClientOptions, ServerAddress};
+use libra_actors::ports::ResultPart;
+use libra_actors::spark::{Body, Client, ClientOptions, ServerAddress, SparkSession};
+use uuid::Uuid;
 
 use super::process::cpu_seconds;
 use super::report::{Goal, Report};
-use super::sides::Direct;
 use libra_tests::figures::median;
 use libra_tests::harness::{Metastore, SparkServer, build_plugin};
 
@@ -60,7 +62,8 @@ pub async fn run(options: &Options) -> Result<Report> {
     let writer = builder(ARCHIVE).start().await?;
     let create =
         "CREATE TABLE sales USING parquet AS SELECT id, string(id % 7) AS shop FROM range(1000)";
-    Direct::open(&writer.address()).await?.run(create).await?;
+    let (_, session) = connect(&writer).await?;
+    execute(&session, create).await?;
     drop(writer);
     for turn in 1..=options.turns {
         for side in [PLAIN, ARCHIVE, WARM] {
@@ -101,25 +104,48 @@ async fn first_answers(
 ) -> Result<[(&'static str, [f64; 2]); 2]> {
     let pid = server.pid().context("Spark does not run")?;
     let clocks = || anyhow::Ok([launched.elapsed().as_secs_f64(), cpu_seconds(pid)?]);
-    let session = Direct::open(&server.address()).await?;
-    session.run("SELECT 1").await?;
+    let (client, session) = connect(server).await?;
+    execute(&session, "SELECT 1").await?;
     let answered = clocks()?;
     if warms_up {
-        let client = Client::new(
-            &ServerAddress::parse(&server.address())?,
-            ClientOptions::default(),
-        )?;
         client.warm_up(1).await?;
     }
     let before = clocks()?;
-    session
-        .run("SELECT shop, sum(id) FROM sales WHERE id > 5 GROUP BY shop")
-        .await?;
+    execute(
+        &session,
+        "SELECT shop, sum(id) FROM sales WHERE id > 5 GROUP BY shop",
+    )
+    .await?;
     let after = clocks()?;
     Ok([
         (FIRST_ANSWER, answered),
         (FIRST_TABLE, [after[0] - before[0], after[1] - before[1]]),
     ])
+}
+
+/// Opens a session directly on Spark.
+async fn connect(server: &SparkServer) -> Result<(Client, SparkSession)> {
+    let address = ServerAddress::parse(&server.address())?;
+    let client = Client::new(&address, ClientOptions::default())?;
+    let id = Uuid::new_v4().to_string();
+    let incarnation = client.open(&id, &BTreeMap::new()).await?;
+    let session = client.session(&incarnation);
+    Ok((client, session))
+}
+
+/// Runs a statement and reads its whole result.
+async fn execute(session: &SparkSession, sql: &str) -> Result<()> {
+    let operation = Uuid::new_v4().to_string();
+    let mut stream = session.execute(&operation, sql, "").await?;
+    let mut last = None;
+    loop {
+        match stream.next().await? {
+            Some(it) if matches!(it.body, Body::Result(ResultPart::Complete)) => return Ok(()),
+            Some(it) => last = Some(it.response_id),
+            // Spark ends every stream after some time.
+            None => stream = session.reattach(&operation, last.as_deref()).await?,
+        }
+    }
 }
 
 /// Returns the `JAVA_HOME` that uses the archive.

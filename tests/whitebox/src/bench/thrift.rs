@@ -1,6 +1,7 @@
 //! `libra-bench thrift`: Hive's JDBC driver on Libra and on Spark's Thrift Server. `Thrift.java` measures.
 
 use anyhow::{Result, ensure};
+use libra_tests::figures::median;
 use libra_tests::harness::{HiveDriver, Libra, SparkServer};
 use tokio::process::Command;
 
@@ -47,13 +48,10 @@ pub async fn run() -> Result<Report> {
         }
     }
     for measure in ["SELECT 1", "200 statements of 8 clients", "1,000,000 rows"] {
-        let [ours, theirs] = ["libra", "peer"].map(|side| {
-            let mut values = report.values(measure, side);
-            values.sort_by(f64::total_cmp);
-            let median = values[values.len() / 2];
-            report.figure(format!("{measure}, {side}"), median, "ms");
-            median
-        });
+        let sides = ["libra", "peer"];
+        report.medians(measure, &sides, "ms");
+        let [ours, theirs] = sides.map(|side| median(&report.values(measure, side)));
+        ensure!(ours > 0.0 && theirs > 0.0, "{measure} was not measured");
         report.judge(
             format!("{measure}, ratio"),
             ours / theirs,

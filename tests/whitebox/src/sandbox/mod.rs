@@ -4,12 +4,10 @@
 //! **Invariant:** commands have the same effects as in a cluster. Only consensus is missing.
 
 mod feed;
-mod figures;
 mod registry;
 mod requests;
 mod spark;
 
-pub use figures::{QueueFigures, queue_figures};
 pub use registry::{Committed, MemoryRegistry};
 pub use requests::{cancel, cleanup_done, finish, open_session, pool, put_pool, settings, submit};
 pub use spark::PretendSpark;

@@ -6,12 +6,12 @@
 use std::time::Instant;
 
 use anyhow::Result;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::super::clients::all;
+use super::super::clients::select_one;
 use super::super::process;
 use super::super::report::{Goal, Report};
-use super::latency::through;
-use super::{Options, SMALL, THREE};
+use super::{Options, THREE};
 use libra_tests::harness::{Cluster, bytes_below};
 use libra_tests::scene::{stub, three_nodes};
 
@@ -38,15 +38,14 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
         .set("libra.results.retention-statements", HISTORY_SIZE)
         .start()
         .await?;
-    let clients = through(&cluster.apis());
+    let nodes = cluster.apis();
     let step = options.statements.div_ceil(MEASUREMENTS);
     let begun = Instant::now();
     for measurement in 0..MEASUREMENTS {
-        all(step, AT_ONCE, |n| {
-            let through = &clients[n % clients.len()];
-            async move { through.run(SMALL).await.map(drop) }
-        })
-        .await?;
+        stream::iter(nodes.iter().cycle().take(step))
+            .map(Ok)
+            .try_for_each_concurrent(AT_ONCE, select_one)
+            .await?;
         sizes(&cluster, measurement, report)?;
     }
     let total = step * MEASUREMENTS;

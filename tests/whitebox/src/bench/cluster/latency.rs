@@ -4,11 +4,11 @@ use std::time::Instant;
 
 use anyhow::Result;
 
+use super::super::clients::select_one;
 use super::super::report::{Goal, Report};
-use super::super::sides::Through;
-use super::{ONE, Options, SMALL, THREE};
+use super::{ONE, Options, THREE};
 use libra_tests::figures::{median, quantile};
-use libra_tests::harness::{Api, Libra};
+use libra_tests::harness::Libra;
 use libra_tests::scene::{stub, three_nodes};
 
 /// Maximum added latency at the median, in ms.
@@ -21,25 +21,22 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let stub = stub().await?;
     let single = Libra::on(stub.connection_string()).start().await?;
     let cluster = three_nodes(&stub).start().await?;
-    let alone = [Through::new(&single.api, "default")];
-    let all: Vec<_> = through(&cluster.apis());
+    let alone = [single.api.clone()];
+    let all = cluster.apis();
     // The first turn is a warm-up.
     for turn in 0..=options.turns {
-        let leader = [Through::new(
-            cluster.api(cluster.leader().await?)?,
-            "default",
-        )];
+        let leader = [cluster.api(cluster.leader().await?)?.clone()];
         let mut sides = [
             (ONE, &alone[..]),
             (THREE, &all[..]),
             (AT_LEADER, &leader[..]),
         ];
         sides.rotate_left(turn % 3);
-        for (side, clients) in sides {
+        for (side, nodes) in sides {
             let mut taken = Vec::with_capacity(options.samples);
             for n in 0..options.samples {
                 let begun = Instant::now();
-                clients[n % clients.len()].run(SMALL).await?;
+                select_one(&nodes[n % nodes.len()]).await?;
                 taken.push(begun.elapsed().as_secs_f64() * 1e3);
             }
             let Some(turn) = turn.checked_sub(1) else {
@@ -65,10 +62,4 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
         }
     }
     Ok(())
-}
-
-pub(super) fn through(apis: &[Api]) -> Vec<Through> {
-    apis.iter()
-        .map(|api| Through::new(api, "default"))
-        .collect()
 }

@@ -20,7 +20,6 @@ use super::report::Report;
 
 pub(super) const ONE: &str = "1 node";
 pub(super) const THREE: &str = "3 nodes";
-pub(super) const SMALL: &str = "SELECT 1";
 
 /// How much is measured.
 #[derive(Debug, Clone, clap::Args)]

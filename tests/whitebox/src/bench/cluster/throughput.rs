@@ -1,7 +1,5 @@
 //! Measures the throughput of many clients, with one node and with three.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -9,11 +7,9 @@ use anyhow::Result;
 use super::super::clients::per_second;
 use super::super::process;
 use super::super::report::{Goal, Report};
-use super::super::sides::Through;
-use super::latency::through;
-use super::{ONE, Options, SMALL, THREE};
+use super::{ONE, Options, THREE};
 use libra_tests::figures::{median, quantile};
-use libra_tests::harness::{Cluster, Libra, libra_binary};
+use libra_tests::harness::{Api, Cluster, Libra, libra_binary};
 use libra_tests::scene::{stub, three_nodes};
 
 /// Minimum throughput of three nodes, in statements per second.
@@ -25,7 +21,7 @@ const WARM_UP: Duration = Duration::from_secs(1);
 /// The coordinators of one side, with their process ids.
 struct Side {
     name: &'static str,
-    connections: Arc<[Through]>,
+    nodes: Vec<Api>,
     pids: Vec<u32>,
 }
 
@@ -35,7 +31,7 @@ impl Side {
         let pids = pids.map(|id| cluster.node(id)?.coordinator());
         Ok(Self {
             name,
-            connections: through(&cluster.apis()).into(),
+            nodes: cluster.apis(),
             pids: pids.collect::<Result<_>>()?,
         })
     }
@@ -43,20 +39,9 @@ impl Side {
     fn single(name: &'static str, node: &Libra) -> Result<Self> {
         Ok(Self {
             name,
-            connections: through(std::slice::from_ref(&node.api)).into(),
+            nodes: vec![node.api.clone()],
             pids: vec![node.coordinator()?],
         })
-    }
-
-    /// Measures the throughput in statements per second. The clients use all nodes in turn.
-    async fn throughput(&self, clients: usize, span: Duration) -> Result<f64> {
-        let (connections, next) = (Arc::clone(&self.connections), Arc::new(AtomicUsize::new(0)));
-        per_second(clients, span, move || {
-            let turn = next.fetch_add(1, Ordering::Relaxed);
-            let through = connections[turn % connections.len()].clone();
-            async move { through.run(SMALL).await.map(drop) }
-        })
-        .await
     }
 
     fn cpu_seconds(&self) -> Result<f64> {
@@ -84,7 +69,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
         processes.push((single, cluster));
     }
     for side in &sides {
-        side.throughput(slots, WARM_UP).await?;
+        per_second(&side.nodes, slots, WARM_UP).await?;
     }
     let mut best = 0.0_f64;
     for clients in &options.clients {
@@ -113,7 +98,7 @@ async fn measure_with(
             // Each turn begins with another side.
             let side = &sides[(n + turn) % sides.len()];
             let (begun, used) = (Instant::now(), side.cpu_seconds()?);
-            let throughput = side.throughput(clients, options.span).await?;
+            let throughput = per_second(&side.nodes, clients, options.span).await?;
             let used = side.cpu_seconds()? - used;
             let statements = throughput * begun.elapsed().as_secs_f64();
             report.row(&measure, turn, side.name, throughput, "statements/s");
