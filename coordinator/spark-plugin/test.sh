@@ -39,6 +39,8 @@ class_path="$work/classes:$work/plug-in.jar:$junit:$SPARK_HOME/jars/*"
 # Without a locale, JDK 17 would read the sources as ASCII. A short run is cheaper without the optimizing compiler.
 find "$here/src/test/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC \
   --release 17 -encoding UTF-8 -proc:none -Xlint:all,-classfile,-path -Werror -cp "$class_path" -d "$work/classes" {} +
+# The plug-in would report this key in each case of PromisesTest.
+unset AWS_SECRET_ACCESS_KEY
 # Spark reads memory of the JVM that is closed to libraries.
 opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.nio java.util sun.nio.ch)"
 # shellcheck disable=SC2086  # several options

@@ -21,9 +21,10 @@ import urllib.request
 SETTINGS = pathlib.Path(__file__).with_name("schemathesis.toml")
 READY_WITHIN = 60
 TOKEN = "a-token-for-this-check-only"
-# Duration of the test in seconds. Examples and boundary values come first, random values follow.
-TRY_FOR = 50
-CUT_AFTER = 120
+# Random requests for each operation. They follow the document's examples and the boundary values.
+EXAMPLES = 10
+# Seconds after which a run that hangs fails.
+TIME_LIMIT = 1200
 WATCHDOG = "trap '' INT TERM HUP; cat >/dev/null; kill -9 \"$1\" 2>/dev/null"
 
 
@@ -89,7 +90,8 @@ def try_out(schemathesis, url, folder):
         "--continue-on-failure",
         # With two threads, the parser of Python 3.11 sometimes fails inside Hypothesis.
         "--workers=1",
-        f"--max-time={TRY_FOR}",
+        f"--max-examples={EXAMPLES}",
+        f"--seed={os.environ.get('LIBRA_TEST_SEED', '1')}",
         "--request-timeout=20",
         "--generation-database=none",
         "--no-color",
@@ -97,7 +99,7 @@ def try_out(schemathesis, url, folder):
         f"Authorization: Bearer {TOKEN}",
     ]
     # Runs in the temporary folder, because schemathesis leaves files in its working directory.
-    return subprocess.run(command, cwd=folder, timeout=CUT_AFTER, check=False).returncode
+    return subprocess.run(command, cwd=folder, timeout=TIME_LIMIT, check=False).returncode
 
 
 def errors_in(log):

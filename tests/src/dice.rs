@@ -19,11 +19,11 @@ pub fn seed() -> u64 {
 
 /// A random-number generator (SplitMix64).
 #[derive(Debug, Clone)]
-pub(crate) struct Dice(u64);
+pub struct Dice(u64);
 
 impl Dice {
     /// Creates a generator. Streams of the same seed are independent of each other.
-    pub(crate) fn new(seed: u64, stream: u64) -> Self {
+    pub fn new(seed: u64, stream: u64) -> Self {
         let mut dice = Self(seed ^ stream.wrapping_mul(0xD134_2543_DE82_EF95));
         dice.next();
         dice
@@ -40,6 +40,16 @@ impl Dice {
     /// A random number below `limit`. 0 if `limit` is 0.
     pub(crate) fn below(&mut self, limit: u64) -> u64 {
         self.next().checked_rem(limit).unwrap_or(0)
+    }
+
+    /// A random number from `least` to `most`, both included.
+    pub fn between(&mut self, least: u32, most: u32) -> u32 {
+        least + self.below(u64::from(most - least) + 1) as u32
+    }
+
+    /// A random element. `None` if the list is empty.
+    pub fn one_of<'a, T>(&mut self, list: &'a [T]) -> Option<&'a T> {
+        list.get(self.below(list.len() as u64) as usize)
     }
 
     /// True once in `times` on average.

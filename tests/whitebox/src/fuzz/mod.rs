@@ -1,6 +1,6 @@
 //! Fuzz targets: one for each parser of external input. [`TARGETS`] lists them.
 //!
-//! `tests/whitebox/tests/inside/fuzz.rs` runs each target for a limited time on stable Rust, with random
+//! `tests/whitebox/tests/inside/fuzz.rs` runs each target on stable Rust, with a fixed number of random
 //! mutations ([`mutate`]) of the valid inputs in [`seeds`]. `tests/fuzz` runs them with libFuzzer,
 //! which is guided by coverage: see its README.
 //!
@@ -30,23 +30,19 @@ pub fn target(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)
 }
 
-/// Runs a target on its seeds, and on random mutations of them during `time`. Returns the number of
-/// mutated inputs.
+/// Runs a target on its seeds, and on `count` random mutations of them.
 ///
 /// # Errors
 /// If an input causes a panic, or needs too much time or memory. The error holds the input.
-pub fn run(target: &Target, seed: u64, time: Duration) -> Result<u64> {
+pub fn run(target: &Target, seed: u64, count: usize) -> Result<()> {
     let before = peak_kib()?;
-    let began = Instant::now();
     let seeds = (target.seeds)();
     for input in &seeds {
         run_input(target, input)?;
     }
     let mut mutator = Mutator::new(seed, seeds);
-    let mut inputs = 0;
-    while began.elapsed() < time {
+    for _ in 0..count {
         run_input(target, &mutator.next())?;
-        inputs += 1;
     }
     let grown = peak_kib()?.saturating_sub(before);
     ensure!(
@@ -54,7 +50,7 @@ pub fn run(target: &Target, seed: u64, time: Duration) -> Result<u64> {
         "{}: {grown} KiB more memory, seed {seed}",
         target.name
     );
-    Ok(inputs)
+    Ok(())
 }
 
 fn run_input(target: &Target, input: &[u8]) -> Result<()> {
@@ -91,7 +87,7 @@ mod tests {
             run: |bytes| assert!(!bytes.contains(&0xff)),
             seeds: || vec![b"soft".to_vec()],
         };
-        let error = run(&fragile, 1, Duration::from_secs(20)).unwrap_err();
+        let error = run(&fragile, 1, 1_000).unwrap_err();
         assert!(error.to_string().contains("\\xff"), "{error}");
     }
 
@@ -106,7 +102,7 @@ mod tests {
             },
             seeds: || vec![b"big".to_vec()],
         };
-        let error = run(&greedy, 1, Duration::ZERO).unwrap_err();
+        let error = run(&greedy, 1, 0).unwrap_err();
         assert!(error.to_string().contains("more memory"), "{error}");
     }
 }

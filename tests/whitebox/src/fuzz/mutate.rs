@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_to_begin_with_is_no_reason_to_fall_over() {
+    fn generates_inputs_without_seeds() {
         let mut mutator = Mutator::new(1, Vec::new());
         assert!((0..1_000).all(|_| mutator.next().len() <= MAX_LENGTH));
     }

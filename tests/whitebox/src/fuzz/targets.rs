@@ -1,8 +1,6 @@
 //! The fuzz targets.
 
-use std::cell::RefCell;
-use std::fs::File;
-use std::io::{Seek, SeekFrom, Write};
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -15,6 +13,7 @@ use libra_raft::registry::Registry;
 use libra_service::PoolName;
 use libra_thrift::codec::{read_frame, read_login, read_message};
 use prost::Message;
+use tempfile::NamedTempFile;
 
 use super::seeds;
 
@@ -102,44 +101,19 @@ pub static TARGETS: [Target; 14] = [
     },
 ];
 
-thread_local! {
-    /// A reused temporary file, because creating one takes longer than reading it.
-    static FILE: RefCell<Option<(tempfile::TempDir, File, PathBuf)>> = const { RefCell::new(None) };
-}
-
-/// Calls `read` with a file that has these bytes. Does nothing if the file cannot be written.
-fn with_file(bytes: &[u8], read: impl FnOnce(&File, &PathBuf)) {
-    FILE.with_borrow_mut(|slot| {
-        if slot.is_none() {
-            *slot = new_file().ok();
-        }
-        let Some((_, file, path)) = slot else { return };
-        let written = file
-            .set_len(0)
-            .and_then(|()| file.seek(SeekFrom::Start(0)))
-            .and_then(|_| file.write_all(bytes));
-        if written.is_ok() {
-            read(file, path);
-        }
-    });
-}
-
-fn new_file() -> std::io::Result<(tempfile::TempDir, File, PathBuf)> {
-    let dir = tempfile::tempdir()?;
-    let path = dir.path().join("input");
-    let file = File::options()
-        .create_new(true)
-        .read(true)
-        .write(true)
-        .open(&path)?;
-    Ok((dir, file, path))
+/// Calls `read` with a temporary file that has these bytes.
+#[expect(clippy::expect_used, reason = "a target can fail only by a panic")]
+fn with_file(bytes: &[u8], read: impl FnOnce(&NamedTempFile)) {
+    let mut file = NamedTempFile::new().expect("cannot create a temporary file");
+    file.write_all(bytes).expect("cannot write the input");
+    read(&file);
 }
 
 /// `application.yml`.
 fn fuzz_config_file(bytes: &[u8]) {
-    with_file(bytes, |_, path| {
+    with_file(bytes, |file| {
         let options = LoadOptions {
-            config_path: Some(path.clone()),
+            config_path: Some(file.path().to_owned()),
             ..LoadOptions::default()
         };
         format_error(Config::load(options));
@@ -168,7 +142,6 @@ fn format_error(loaded: Result<config::Loaded, config::ConfigError>) {
     }
 }
 
-/// `fairscheduler.xml`.
 /// Reads the bytes as a connection without SASL, and as one with it.
 fn fuzz_thrift(mut bytes: &[u8]) {
     let _ = std::hint::black_box(read_message(&mut &*bytes));
@@ -179,6 +152,7 @@ fn fuzz_thrift(mut bytes: &[u8]) {
     }
 }
 
+/// `fairscheduler.xml`.
 fn fuzz_allocations(bytes: &[u8]) {
     let _ = std::hint::black_box(read_allocations(&String::from_utf8_lossy(bytes)));
 }
@@ -214,7 +188,7 @@ where
 
 /// A result file.
 fn fuzz_result_file(bytes: &[u8]) {
-    with_file(bytes, |file, _| fuzz::result_file(file));
+    with_file(bytes, |file| fuzz::result_file(file.as_file()));
 }
 
 /// A log of the registry: length-delimited commands, applied in order.

@@ -1,35 +1,32 @@
-//! Runs every fuzz target for a limited time on random mutations of its seeds. `LIBRA_TEST_SEED`
-//! repeats a failed run. `LIBRA_TEST_FUZZ_SECONDS` sets the time for each target.
-
-use std::time::Duration;
+//! Runs every fuzz target on a fixed number of random inputs, which `LIBRA_TEST_SEED` determines.
 
 use anyhow::{Context, Result};
+use libra_tests::dice::seed;
 use libra_whitebox::fuzz::{TARGETS, run, target};
 
-/// Default time for each target, in seconds. All 13 targets together take 26 s.
-const SECONDS: f64 = 2.0;
+/// The nightly run tries this many times the inputs of CI.
+const NIGHTLY_FACTOR: usize = 10;
 
-fn number<T: std::str::FromStr>(name: &str) -> Option<T> {
-    std::env::var(name).ok()?.parse().ok()
+fn fuzz(name: &str, count: usize) -> Result<()> {
+    run(target(name).context("no such target")?, seed(), count)
 }
 
-#[expect(clippy::print_stdout, reason = "shown when the test fails")]
-fn fuzz(name: &str) -> Result<()> {
-    let seed = number("LIBRA_TEST_SEED").unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
-    let seconds = number("LIBRA_TEST_FUZZ_SECONDS").unwrap_or(SECONDS);
-    println!("LIBRA_TEST_SEED={seed}");
-    let target = target(name).context("no such target")?;
-    let inputs = run(target, seed, Duration::from_secs_f64(seconds))?;
-    println!("{name}: {inputs} inputs");
-    Ok(())
-}
-
+/// Each target has tests of its own, because peak memory is measured for the whole process.
 macro_rules! targets {
-    ($($name:ident)*) => {
+    ($($name:ident: $count:literal,)*) => {
         $(
-            #[test]
-            fn $name() -> Result<()> {
-                fuzz(stringify!($name))
+            mod $name {
+                use super::*;
+
+                #[test]
+                fn survives_random_input() -> Result<()> {
+                    fuzz(stringify!($name), $count)
+                }
+
+                #[test]
+                fn long_survives_random_input() -> Result<()> {
+                    fuzz(stringify!($name), $count * NIGHTLY_FACTOR)
+                }
             }
         )*
 
@@ -41,7 +38,20 @@ macro_rules! targets {
     };
 }
 
+// The number of inputs in CI. Slow parsers get fewer.
 targets! {
-    thrift config_file settings allocations address ids bodies query accept arrow result_file variant
-    commands snapshot
+    thrift: 10_000,
+    config_file: 50,
+    settings: 50,
+    allocations: 2_000,
+    address: 10_000,
+    ids: 10_000,
+    bodies: 2_000,
+    query: 2_000,
+    accept: 5_000,
+    arrow: 2_000,
+    result_file: 2_000,
+    variant: 5_000,
+    commands: 2_000,
+    snapshot: 2_000,
 }

@@ -3,7 +3,6 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-mod dice;
 mod model;
 mod order;
 mod random;

@@ -3,12 +3,12 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{OpenSession, PoolRecord, ResetSession, SchedulingMode};
 use libra_proto::types::SessionId;
+use libra_tests::dice::{Dice, seed};
 use libra_whitebox::sandbox::{
     MemoryRegistry, cancel, cleanup_done, finish, open_session, pool, put_pool, settings, submit,
 };
 use tokio::task::yield_now;
 
-use crate::scheduler::dice::Dice;
 use crate::scheduler::model::{Model, Status};
 use crate::scheduler::{SERVER, scheduler, until};
 
@@ -20,14 +20,14 @@ const SESSIONS: [&str; 4] = ["s", "t", "u", "v"];
 const UNKNOWN_EVERY: u64 = 7;
 
 #[tokio::test]
-async fn random_events() {
-    for seed in [1, 2] {
-        run(seed, EVENTS).await;
+async fn slots_match_the_model_after_each_random_event() {
+    for stream in [1, 2] {
+        run(stream, EVENTS).await;
     }
 }
 
-async fn run(seed: u64, events: u32) {
-    let mut dice = Dice(seed);
+async fn run(stream: u64, events: u32) {
+    let mut dice = Dice::new(seed(), stream);
     let registry = MemoryRegistry::new();
     registry.apply(settings(6, SchedulingMode::Fair, 0));
     for name in POOLS {
@@ -44,7 +44,7 @@ async fn run(seed: u64, events: u32) {
     let mut model = Model::default();
     for n in 0..events {
         event(&registry, &drill, &model, &mut dice);
-        for _ in 0..dice.from(0, 6) {
+        for _ in 0..dice.between(0, 6) {
             yield_now().await;
         }
         model.follow(registry.journal());
@@ -60,10 +60,10 @@ async fn run(seed: u64, events: u32) {
                 .unwrap();
         }
     }
-    assert!(drill.runs(), "seed {seed}: the scheduler is alive");
+    assert!(drill.runs(), "stream {stream}: the scheduler is alive");
     assert!(
         model.submitted > u64::from(events) / 4 && model.granted > u64::from(events) / 10,
-        "seed {seed}: {} submitted, {} granted",
+        "stream {stream}: {} submitted, {} granted",
         model.submitted,
         model.granted
     );
@@ -75,16 +75,16 @@ fn event(
     model: &Model,
     dice: &mut Dice,
 ) {
-    match dice.from(0, 99) {
+    match dice.between(0, 99) {
         0..42 => {
             let session = dice.one_of(&SESSIONS).unwrap();
-            let user = format!("user-{}", dice.from(1, 3));
+            let user = format!("user-{}", dice.between(1, 3));
             registry.apply(submit(session, &user, dice.one_of(&POOLS).unwrap()));
         }
         42..82 => {
             if let Some(job) = dice.one_of(&model.all(Status::Running)) {
-                let succeeded = dice.from(0, 2) > 0;
-                let left_behind = !succeeded && dice.from(0, 2) == 0;
+                let succeeded = dice.between(0, 2) > 0;
+                let left_behind = !succeeded && dice.between(0, 2) == 0;
                 registry.apply(finish(*job, succeeded, left_behind));
             }
         }
@@ -125,9 +125,13 @@ fn some_pool(name: &str, dice: &mut Dice) -> PoolRecord {
         _ => SchedulingMode::Fair,
     };
     PoolRecord {
-        max_running: if name == "narrow" { dice.from(1, 3) } else { 0 },
+        max_running: if name == "narrow" {
+            dice.between(1, 3)
+        } else {
+            0
+        },
         scheduling_mode: inside.into(),
-        ..pool(name, dice.from(1, 5), dice.from(0, 3))
+        ..pool(name, dice.between(1, 5), dice.between(0, 3))
     }
 }
 

@@ -206,7 +206,8 @@ class ReaderSettingsTest {
     }
     assertTrue(entries.size() > 600 && refused < 50, refused + " of " + entries.size());
 
-    Collections.shuffle(allowed, new Random(1));
+    long seed = Long.parseUnsignedLong(System.getenv().getOrDefault("LIBRA_TEST_SEED", "1"));
+    Collections.shuffle(allowed, new Random(seed));
     List<Change> failing = new ArrayList<>();
     for (int size : System.getenv("LIBRA_TEST_REPEATS") == null ? List.of(32) : List.of(32, 1)) {
       failing.clear();

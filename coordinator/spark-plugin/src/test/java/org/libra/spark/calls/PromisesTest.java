@@ -45,10 +45,8 @@ class PromisesTest {
     Promises promises = new Promises();
     promises.checkTableFormats(conf, logStoreProblem);
     List<PromiseReport> limits = promises.reports;
-    // A key in the environment of this test would count in each row.
-    if (System.getenv("AWS_SECRET_ACCESS_KEY") == null || words.equals("Rights")) {
-      limits.add(Promises.checkKeys(conf));
-    }
+    assertTrue(System.getenv("AWS_SECRET_ACCESS_KEY") == null, "unset AWS_SECRET_ACCESS_KEY");
+    limits.add(Promises.checkKeys(conf));
     limits.removeIf(it -> it.state().equals("holds"));
     assertEquals(states, String.join(" ", limits.stream().map(PromiseReport::state).toList()));
     assertTrue(limits.toString().contains(words), limits.toString());
