@@ -21,7 +21,6 @@ pub mod preemption;
 mod server_groups;
 mod steps;
 mod thrift;
-pub mod writes;
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -54,7 +53,6 @@ const SCENARIOS: &[Entry] = &[
     entry::<cluster::Prove>("prove"),
     entry::<server_groups::ServerGroups>("server-groups"),
     entry::<thrift::Thrift>("thrift"),
-    entry::<writes::Writes>("writes"),
 ];
 
 const HELP: &str = "\

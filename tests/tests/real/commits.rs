@@ -1,13 +1,11 @@
 //! `written` is true when the file system or the metastore fails in a commit.
 
 use anyhow::Result;
-use libra_tests::scenarios::run;
+use libra_tests::dice::seed;
 
-use crate::compare::seed;
+use crate::compare::passes;
 
 #[tokio::test]
-async fn long_real_a_failed_commit_says_what_it_has_written() -> Result<()> {
-    let report = run(&format!("commits --short --seed {}", seed()?)).await?;
-    println!("{report}");
-    report.passed()
+async fn long_real_failed_commits_on_local_files_and_hdfs_report_what_they_wrote() -> Result<()> {
+    passes("commits --count 12", seed()).await
 }

@@ -1,21 +1,27 @@
 //! Random statements give the same through Libra as on plain Spark.
 
-use std::process::Command;
-
 use anyhow::Result;
+use libra_tests::dice::seed;
 use libra_tests::scenarios::run;
 
-/// The seed is the commit, so each commit tries other statements, and a failure can be repeated.
-pub(crate) fn seed() -> Result<u32> {
-    let commit = Command::new("git").args(["rev-parse", "HEAD"]).output()?;
-    let digits: String = String::from_utf8(commit.stdout)?.chars().take(7).collect();
-    // A copy of the sources has no commit.
-    Ok(u32::from_str_radix(&digits, 16).unwrap_or_default())
+/// Runs the short form of a scenario.
+#[expect(clippy::print_stdout, reason = "the report has what was measured")]
+pub(crate) async fn passes(line: &str, seed: u64) -> Result<()> {
+    let report = run(&format!("{line} --short --seed {seed}")).await?;
+    println!("{report}");
+    report.passed()
+}
+
+/// Fixed cases, and one sequence of each of these checks. An odd seed sets `allWritersUsePlugin`.
+#[tokio::test]
+async fn real_writes_of_two_servers_are_no_worse_than_on_plain_spark() -> Result<()> {
+    let line = "compare --cases short --only writes,pairs,reads,moves --count 8";
+    passes(line, seed() | 1).await
 }
 
 #[tokio::test]
-async fn real_random_statements_are_no_worse_than_on_plain_spark() -> Result<()> {
-    let report = run(&format!("compare --short --seed {}", seed()?)).await?;
-    println!("{report}");
-    report.passed()
+async fn long_real_statements_match_their_oracles_if_not_all_writers_use_the_plug_in() -> Result<()>
+{
+    let line = "compare --cases as_in_plain_spark,with_the_plug_in";
+    passes(line, seed() & !1).await
 }

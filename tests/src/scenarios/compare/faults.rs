@@ -77,7 +77,7 @@ pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) 
     build_with_faults(folder.path(), &jar)?;
     let mut servers = Servers::start(false, Some(&jar), false).await?;
     for fault in FAULTS.iter().filter(|it| checks.contains(&it.found_by)) {
-        let (counted, count, _) = fault.found_by.size();
+        let (counted, count) = fault.found_by.size();
         let arguments = format!("--seed {seed} --count {count} --first-difference");
         let outcome = servers.run(fault.found_by, &arguments).await?;
         let needed = outcome.counts.get(counted).copied().unwrap_or_default();

@@ -29,7 +29,7 @@ use tempfile::TempDir;
 use super::{Options, Scenario};
 use crate::harness::{
     Catalog, GroupProcess, Libra, ObjectStore, SparkBuilder, SparkServer, libra_binary, pyspark,
-    tokens_of_users,
+    run_users, tokens_of_users,
 };
 use crate::report::Report;
 
@@ -42,7 +42,7 @@ const TIME_LIMIT: Duration = Duration::from_hours(3);
 /// The largest share of moves that may end with `LIBRA_SESSION_RESET`.
 const MAX_RESETS_IN_PERCENT: usize = 5;
 
-/// Random statements are compared with plain Spark and other oracles: 3,000 writes (short: two minutes).
+/// Random statements are compared with plain Spark and other oracles: 3,000 writes (short: 40).
 #[derive(Debug, clap::Args)]
 pub(super) struct Compare {
     /// Runs only these checks.
@@ -51,6 +51,9 @@ pub(super) struct Compare {
     /// The number of the first sequence. With the seed, it repeats a sequence that a run has printed.
     #[arg(long, default_value_t = 0)]
     sequence: u32,
+    /// First runs these groups of the fixed cases in `tests/real/catalog/tables.py`, on the same servers.
+    #[arg(long, conflicts_with_all = ["with_old_faults", "lake"])]
+    cases: Option<String>,
     /// Puts faults into the plug-in, most of them from earlier releases. The run passes if each is found.
     #[arg(long)]
     with_old_faults: bool,
@@ -70,15 +73,15 @@ enum Check {
 }
 
 impl Check {
-    /// The name of what it counts, its count in a full run, and its seconds in a short one.
-    fn size(self) -> (&'static str, usize, u32) {
+    /// The name of what it counts, and its count in a full run.
+    fn size(self) -> (&'static str, usize) {
         match self {
-            Self::Writes => ("statements that write", WRITES, 30),
-            Self::Pairs => ("pairs of writes at once", 100, 10),
-            Self::Reads => ("reads", 1_000, 15),
-            Self::Rights => ("statements under rights", 1_000, 10),
-            Self::Reuse => ("queries with reuse", 5_000, 10),
-            Self::Moves => ("moves", 300, 15),
+            Self::Writes => ("statements that write", WRITES),
+            Self::Pairs => ("pairs of writes at once", 100),
+            Self::Reads => ("reads", 1_000),
+            Self::Rights => ("statements under rights", 1_000),
+            Self::Reuse => ("queries with reuse", 5_000),
+            Self::Moves => ("moves", 300),
         }
     }
 }
@@ -97,18 +100,22 @@ impl Scenario for Compare {
         if self.with_old_faults {
             return faults::find_each(options.seed, &checks, report).await;
         }
-        let count =
-            |check: Check| (check.size().1 * options.count(WRITES, WRITES)).div_ceil(WRITES);
+        let count = |check: Check| (check.size().1 * options.count(40, WRITES)).div_ceil(WRITES);
         // Each seed has one value of `allWritersUsePlugin`. A full run takes the next seed too, and so has both.
-        let seeds = options.seed..options.seed + options.pick(1, 2);
+        let seeds = [options.seed, options.seed.wrapping_add(1)];
+        let seeds = &seeds[..options.pick(1, 2)];
         for seed in seeds {
-            let mut servers = Servers::start(seed.is_multiple_of(2), None, self.lake).await?;
-            for &check in &checks {
-                let mut arguments = format!("--seed {seed} --sequence {}", self.sequence);
-                arguments += &format!(" --count {}", count(check).div_ceil(2));
-                if options.short {
-                    arguments += &format!(" --seconds {}", check.size().2);
+            let mut servers = Servers::start(!seed.is_multiple_of(2), None, self.lake).await?;
+            if let Some(groups) = &self.cases {
+                // The error has the output of all cases, and a note is printed whole.
+                if let Err(error) = servers.run_cases(groups).await {
+                    report.note(format!("{error:#}"));
+                    report.broken("a case of tables.py has failed");
                 }
+            }
+            for &check in &checks {
+                let (first, count) = (self.sequence, count(check).div_ceil(seeds.len()));
+                let arguments = format!("--seed {seed} --sequence {first} --count {count}");
                 let outcome = servers.run(check, &arguments).await?;
                 for (name, count) in outcome.counts {
                     report.add(name, count);
@@ -121,7 +128,7 @@ impl Scenario for Compare {
             }
         }
         for &check in &checks {
-            report.require(check.size().0, options.pick(1, count(check)));
+            report.require(check.size().0, count(check));
         }
         if !options.short && checks.contains(&Check::Reuse) {
             report.require(
@@ -199,6 +206,12 @@ impl Servers {
         })
     }
 
+    async fn run_cases(&self, groups: &str) -> Result<()> {
+        let addresses = self.with_plugin.each_ref().map(SparkServer::address);
+        let node = Libra::on(&addresses.join(",")).start().await?;
+        run_users("real/catalog/tables.py", &node, &[groups]).await
+    }
+
     /// Runs a check behind new coordinators, because checks change their settings.
     async fn run(&mut self, check: Check, arguments: &str) -> Result<Outcome> {
         let setup = self.restart_coordinators(check).await?;
@@ -209,9 +222,7 @@ impl Servers {
         let name = check.to_possible_value().context("a check has no name")?;
         let mut command = pyspark()?;
         command.arg(SCRIPT).arg(setup).arg(name.get_name());
-        command
-            .args(arguments.split(' '))
-            .env("PYTHONDONTWRITEBYTECODE", "1");
+        command.args(arguments.split(' '));
         let log = self.folder.path().join(format!("{}.log", name.get_name()));
         let mut script = GroupProcess::start(name.get_name(), command, &log)?;
         let status = script.ended(TIME_LIMIT).await?;

@@ -1,8 +1,7 @@
 """Moves: the oracle is a session that has not moved. It has the same tables, and runs the same steps."""
 
-import time
-
-from steps import Failure, Schema, Step, at_once, count_known, describe, differing, literal
+from libra_kit import wait_until
+from steps import Failure, Schema, Step, at_once, describe, differing, literal
 
 # `orders` is also a table, and `abs` a function of Spark.
 VIEWS = ["a", "b", "orders"]
@@ -33,7 +32,6 @@ CHANGES = [
     "CREATE OR REPLACE FUNCTION twice(n BIGINT) RETURN %(n)d * n",
 ]
 MOVE = Step("move()", "move")
-MOVED_WITHIN = 60
 
 
 class Session:
@@ -171,10 +169,11 @@ class Moves:
         self.used, self.drained = self.drained, self.used
         if answer["servers"][0]["pinnedBy"]:
             return False
-        deadline = time.monotonic() + MOVED_WITHIN
-        while any(it["id"] == self.drained and it["sessions"] for it in self.node.admin("servers", "list")["servers"]):
-            assert time.monotonic() < deadline, f"sessions are still on {self.drained} after {MOVED_WITHIN} s"
-            time.sleep(0.05)
+
+        def is_empty():
+            return not any(it["id"] == self.drained and it["sessions"] for it in self.node.admin("servers", "list")["servers"])
+
+        wait_until(f"all sessions leave {self.drained}", is_empty, 60)
         return True
 
     def compare(self, steps, counts):

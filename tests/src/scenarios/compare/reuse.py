@@ -1,11 +1,10 @@
 """Reused results: the oracle is the same query, run again. Two users on two servers ask between all kinds of changes."""
 
-import json
 import re
-import urllib.request
 import uuid
 
 from formats import draw_statements
+from libra_kit import Rest
 from reads import draw_write, refresh_all
 from steps import Failure, Schema, Step, describe, differing, literal
 
@@ -26,25 +25,17 @@ class RestSession:
     """A session of the REST API, because Libra stores no results of Spark Connect clients."""
 
     def __init__(self, node, user):
-        self.node, self.id = node, None
-        self.headers = {"Authorization": f"Bearer {node.tokens[user]}", "X-Libra-Client-Session": str(uuid.uuid4())}
-
-    def call(self, method, path, body=None):
-        headers = self.headers | {"Content-Type": "application/json"}
-        request = urllib.request.Request(f"{self.node.rest}/api/v1/{path}", body and json.dumps(body).encode(), headers, method=method)
-        with urllib.request.urlopen(request) as response:
-            return json.loads(response.read() or "null")
+        self.api = Rest(node.rest, node.tokens[user], {"X-Libra-Client-Session": str(uuid.uuid4())})
+        self.id = None
 
     def ask(self, text, reuse=True):
         """Returns the ended statement."""
-        statement = self.call("POST", "sessions/default/statements?wait=40", {"code": text, "reuse": reuse})
-        while "completedAt" not in statement:
-            statement = self.call("GET", f"statements/{statement['jobId']}?wait=40")
+        statement = self.api.run(text, reuse=reuse)
         self.id = statement["sessionId"]
         return statement
 
     def stop(self):
-        self.call("DELETE", f"sessions/{self.id}")
+        self.api.call("DELETE", f"sessions/{self.id}")
 
 
 def outcome(statement):

@@ -4,8 +4,8 @@ import re
 import zipfile
 from xml.etree import ElementTree
 
+from libra_kit import spark_session
 from pyspark.errors import PySparkException
-from steps import connect
 
 # `SET -v` leaves out internal and legacy settings, so the names come from the classes that define them.
 SPARK_CLASSES = {
@@ -55,7 +55,7 @@ def other_values(key, default, session):
 def of_spark(setup):
     texts = b"".join(read(setup.jars, jar, name) for jar, name in SPARK_CLASSES.items())
     keys = {key.decode() for key in re.findall(rb"spark\.sql\.[\w.]+\w", texts)}
-    session = connect(setup.plain)
+    session = spark_session(setup.plain)
     keys = [key for key in sorted(keys) if ABOUT_WRITING.match(key) and session.conf.isModifiable(key)]
     found = [(key, value) for key in keys for value in other_values(key, session.conf.get(key) or "", session)[:3]]
     session.stop()

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pyarrow.fs
+from libra_kit import spark_session
 from pyspark.errors import PySparkException
 from pyspark.sql.connect import functions
 from pyspark.sql.connect.session import SparkSession
@@ -111,7 +112,7 @@ class Setup:
         # Two Spark servers with the plug-in. Each has a coordinator, or they share one.
         nodes = [Node(setup["libra"], **node) for node in setup["nodes"]]
         self.first, self.second = (dataclasses.replace(it, spark=spark) for it in nodes for spark in it.spark.split(","))
-        self.admin = connect(self.plain)
+        self.admin = spark_session(self.plain)
 
     def url_of(self, folder):
         return folder if self.store else f"file:{folder}"
@@ -136,10 +137,6 @@ class Node:
         ended = subprocess.run(command, env=os.environ | {"LIBRA_TOKEN": self.tokens["admin"]}, capture_output=True, text=True)
         assert ended.returncode == 0, f"libra admin {' '.join(words)}: {ended.stdout}{ended.stderr}"
         return json.loads(ended.stdout)
-
-
-def connect(url):
-    return SparkSession.builder.remote(url).create()
 
 
 class Schema:
@@ -178,7 +175,7 @@ class Schema:
 
     def session(self, url):
         """A new session whose current schema is this one."""
-        self.sessions.append(connect(url))
+        self.sessions.append(spark_session(url))
         self.sessions[-1].catalog.setCurrentDatabase(self.name)
         return self.sessions[-1]
 

@@ -1,4 +1,4 @@
-//! Two Spark servers that have the same tables.
+//! Spark servers that have the same tables. CI runs its selection of `tables.py` on the servers of [`crate::compare`].
 
 pub(crate) mod dead_writer;
 
@@ -7,54 +7,64 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{Api, Marker, SparkBuilder, State, Submit, run_users, until};
-use libra_tests::scenarios::writes::{Places, Setup, Size, run};
+use libra_tests::harness::{
+    Api, Cluster, Libra, Marker, Metastore, ProcessOptions, Profile, SparkBuilder, SparkServer,
+    State, Submit, run_users, until,
+};
+use libra_tests::scene::succeeded;
+use reqwest::Method;
+use serde_json::json;
 use tempfile::TempDir;
 
 const TIME_LIMIT: Duration = Duration::from_secs(90);
 /// Time limit until tables work again after their metastore is back.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
-const USUAL_CASES: &str = "as_in_plain_spark,with_the_plug_in";
-const TWO_SERVERS: Setup = Setup {
-    spark_servers: 2,
-    coordinators: 1,
-    has_launched_server: false,
-    has_plugin: true,
-};
+/// A launched server starts within 25 s on an idle machine with two cores.
+const LAUNCH_LIMIT: Duration = Duration::from_secs(300);
+const CASES: &str = "real/catalog/tables.py";
 
 #[tokio::test]
-async fn real_two_servers_share_tables_lose_no_rows_and_outlive_their_metastore() -> Result<()> {
-    let classes = compile_file_system()?;
-    let mut places = Places::start_with(TWO_SERVERS, |it| on_file_system(it, &classes)).await?;
-    run(&places, Size::SHORT).await.passed()?;
-    run_cases(&places, &format!("{USUAL_CASES},mostly_waiting")).await?;
-    tables_work_again_when_the_metastore_is_back(&mut places).await?;
-    a_table_is_created_after_spark_died_while_creating_it(&mut places).await
-}
-
-#[tokio::test]
-async fn long_real_tables_are_right_if_not_all_writers_use_the_plug_in() -> Result<()> {
-    let classes = compile_file_system()?;
-    let configure =
-        |it| on_file_system(it, &classes).conf("spark.libra.allWritersUsePlugin", "false");
-    run_cases(
-        &Places::start_with(TWO_SERVERS, configure).await?,
-        USUAL_CASES,
-    )
-    .await
+async fn long_real_servers_share_tables_lose_no_rows_and_outlive_their_metastore() -> Result<()> {
+    let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
+    let start = || server(&metastore, &classes).start();
+    let (one, other) = tokio::try_join!(start(), start())?;
+    let mut servers = [one, other];
+    let cluster = Cluster::on(&servers.each_ref().map(SparkServer::address).join(","));
+    let options = ProcessOptions {
+        env: vec![("SPARK_LOCAL_IP".to_owned(), "127.0.0.1".to_owned())],
+        quiet: true,
+        ..ProcessOptions::default()
+    };
+    let launched = json!({"spark.driver.memory": "1g", "spark.libra.allWritersUsePlugin": "true"});
+    let cluster = metastore
+        .configure_exclusive_servers(cluster)
+        .set("spark.launch.config", launched)
+        .process_options(1, options);
+    // Patient timings, because Spark and the clients share the processors.
+    let cluster = cluster.nodes(1).profile(Profile::Patient).start().await?;
+    let node = cluster.node(1)?;
+    let groups = "as_in_plain_spark,own_committer,with_the_plug_in,mostly_waiting";
+    run_users(CASES, node, &[groups]).await?;
+    a_launched_server_shares_tables_with_fixed_ones(node).await?;
+    tables_work_again_when_the_metastore_is_back(&node.api, &mut metastore).await?;
+    a_table_is_created_after_spark_died_while_creating_it(&node.api, &mut servers).await
 }
 
 /// Shows that the cases of one writer expect what plain Spark does.
 #[tokio::test]
 async fn long_real_plain_spark_writes_the_same_rows_and_folders() -> Result<()> {
-    let setup = Setup {
-        spark_servers: 1,
-        has_plugin: false,
-        ..TWO_SERVERS
-    };
-    let classes = compile_file_system()?;
-    let places = Places::start_with(setup, |it| on_file_system(it, &classes)).await?;
-    run_cases(&places, "as_in_plain_spark").await
+    let (classes, metastore) = (compile_file_system()?, Metastore::start().await?);
+    let spark = server(&metastore, &classes)
+        .without_plugin()
+        .start()
+        .await?;
+    let node = Libra::on(&spark.address()).start().await?;
+    run_users(CASES, &node, &["as_in_plain_spark,own_committer"]).await
+}
+
+fn server(metastore: &Metastore, classes: &TempDir) -> SparkBuilder {
+    let spark = metastore.spark(SparkServer::builder().cores(4));
+    on_file_system(spark, classes).conf("spark.driver.memory", "2g")
 }
 
 pub(crate) fn compile_file_system() -> Result<TempDir> {
@@ -77,21 +87,27 @@ pub(crate) fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBui
         .conf("spark.hadoop.fs.file.impl", "SlowFileSystem")
 }
 
-/// Runs a group of the cases in `tables.py`.
-async fn run_cases(places: &Places, group: &str) -> Result<()> {
-    run_users("real/catalog/tables.py", places.cluster.node(1)?, &[group]).await
+async fn a_launched_server_shares_tables_with_fixed_ones(node: &Libra) -> Result<()> {
+    let group = json!({"min": 1, "max": 1});
+    let pool = json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": "etl"});
+    for (path, body) in [("server-groups/etl", group), ("pools/etl", pool)] {
+        let request = node.api.request(Method::PUT, path).json(&body);
+        request.send().await?.error_for_status()?;
+    }
+    let first = Submit::sql("SELECT 1").pool("etl");
+    succeeded(&node.api.run("default", &first, LAUNCH_LIMIT).await?)?;
+    run_users(CASES, node, &["launched", "etl"]).await
 }
 
 /// The session continues on the other server, which repeats the statement.
-async fn a_table_is_created_after_spark_died_while_creating_it(places: &mut Places) -> Result<()> {
-    let api = places.cluster.any()?;
+async fn a_table_is_created_after_spark_died_while_creating_it(
+    api: &Api,
+    servers: &mut [SparkServer],
+) -> Result<()> {
     let port = Submit::sql("SET spark.connect.grpc.binding.port");
     let rows = api.run("default", &port, TIME_LIMIT).await?.rows();
     let port = rows[0][1].as_str().context("no port")?;
-    let spark = places
-        .servers
-        .iter_mut()
-        .find(|it| it.address().ends_with(port));
+    let spark = servers.iter_mut().find(|it| it.address().ends_with(port));
     let spark = spark.context("no server has the session")?;
     let create = |query: &str| format!("CREATE TABLE repeated USING parquet AS {query}");
     let marker = Marker::new();
@@ -107,16 +123,18 @@ async fn a_table_is_created_after_spark_died_while_creating_it(places: &mut Plac
     run_sql(api, check).await
 }
 
-async fn tables_work_again_when_the_metastore_is_back(places: &mut Places) -> Result<()> {
-    let api = places.cluster.any()?;
+async fn tables_work_again_when_the_metastore_is_back(
+    api: &Api,
+    metastore: &mut Metastore,
+) -> Result<()> {
     run_sql(api, "CREATE TABLE kept USING parquet AS SELECT 7 AS id").await?;
     run_sql(api, "CREATE SCHEMA dropped").await?;
     run_sql(api, "DROP SCHEMA dropped").await?;
-    places.metastore.kill()?;
+    metastore.kill()?;
     let lost = ended(api, "SELECT * FROM kept").await?;
     assert_eq!(lost.0, State::Failed, "{lost:?}");
     run_sql(api, "SELECT 1").await?;
-    places.metastore.restart().await?;
+    metastore.restart().await?;
     until("the table to work again", RECOVERY_LIMIT, || async {
         let (state, _) = ended(api, "SELECT * FROM kept").await?;
         Ok(state == State::Succeeded)

@@ -1,13 +1,16 @@
-"""Two users on two Spark servers write and read the same tables: `tables.py REST CONNECT FLIGHT GROUP`.
+"""Two users on two Spark servers write and read the same tables: `tables.py REST CONNECT FLIGHT GROUPS [POOL]`.
 
-Ana works on one server, Ben on the other one. GROUP has names of groups or cases, with commas. All
-these run, and each failure is printed. The servers need the classes of `SlowFileSystem.java`.
+Ana works on one server, Ben on another one, in POOL. GROUPS selects the cases, with commas:
+
+- `as_in_plain_spark` and `own_committer` have only Ana, and also hold without the plug-in;
+- `with_the_plug_in` and `mostly_waiting` have both users;
+- `short` is the selection for CI, and `launched` the one for a server that Libra has launched.
+
+`own_committer` and `mostly_waiting` need the classes of `SlowFileSystem.java`.
 """
 
 import contextlib
 import functools
-import json
-import logging
 import os
 import shutil
 import signal
@@ -15,42 +18,56 @@ import subprocess
 import sys
 import tempfile
 import time
-import traceback
 import uuid
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlparse
-from urllib.request import urlopen
 
 import pyarrow
 import pyarrow.parquet
+from adbc_driver_flightsql import dbapi
+from libra_kit import Rest, equal, fails, run_cases, spark_session, wait_until
 from pyspark.errors import PySparkException
 from pyspark.sql.connect.session import SparkSession
 
-REST, CONNECT, GROUP = sys.argv[1], sys.argv[2], sys.argv[4]
+REST, CONNECT, FLIGHT, GROUPS = sys.argv[1:5]
+POOL_OF_BEN = "".join(f";x-libra-pool={pool}" for pool in sys.argv[5:])
 PROTOCOL = "spark.sql.sources.commitProtocolClass"
 SPARKS_PROTOCOL = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol"
 FAILING = "SELECT bigint(raise_error('no')) AS id FROM range(1)"
-# PySpark prints the server's stack trace of each error.
-logging.disable()
+# The builder of normal PySpark sessions sets this, too.
+os.environ["SPARK_CONNECT_MODE_ENABLED"] = "1"
+# The client of PySpark 4.1 can hang here. The cases stop their sessions themselves.
+SparkSession.__del__ = lambda session: None
 
-CASES = {"as_in_plain_spark": [], "with_the_plug_in": [], "mostly_waiting": []}
+CASES = []
 
 
-def case(group):
-    return lambda function: CASES[group].append(function)
+def case(*groups):
+    """Adds a case if one of its groups is selected. It gets new `Users`."""
+
+    def add(function):
+        @functools.wraps(function)
+        def run():
+            with contextlib.closing(Users(has_ben=groups[0] not in ("as_in_plain_spark", "own_committer"))) as users:
+                function(users)
+
+        if {*groups} & {*GROUPS.split(",")}:
+            CASES.append(run)
+
+    return add
 
 
 def server_of(session):
     return session.conf.get("spark.connect.grpc.binding.port")
 
 
-def open_session(user, fits):
+def open_session(user, fits, parameters=""):
     """Opens sessions until one fits. Libra gives each to the server with the least load."""
     with contextlib.ExitStack() as unwanted:
         for _ in range(200):
-            session = SparkSession.builder.remote(f"sc://{CONNECT}/;user_id={user}").create()
+            session = spark_session(f"sc://{CONNECT}/;user_id={user}{parameters}")
             if fits(session):
                 return session
             unwanted.callback(session.stop)
@@ -60,20 +77,17 @@ def open_session(user, fits):
 class Users:
     """New sessions of both users, a name for a table, and an empty folder."""
 
-    def __init__(self):
-        self.ana = SparkSession.builder.remote(f"sc://{CONNECT}/;user_id=ana").create()
-        self.ben = open_session("ben", lambda it: GROUP == "as_in_plain_spark" or server_of(it) != server_of(self.ana))
+    def __init__(self, has_ben):
+        self.ana = spark_session(f"sc://{CONNECT}/;user_id=ana")
+        self.ben = open_session("ben", lambda it: server_of(it) != server_of(self.ana), POOL_OF_BEN) if has_ben else None
         self.table = f"t_{uuid.uuid4().hex[:12]}"
         self.folder = Path(tempfile.mkdtemp())
 
     def close(self):
         self.ana.stop()
-        self.ben.stop()
+        if self.ben:
+            self.ben.stop()
         shutil.rmtree(self.folder)
-
-
-def equal(found, wanted, what):
-    assert found == wanted, f"{what}: {found}, not {wanted}"
 
 
 def ids(spark, table):
@@ -109,22 +123,10 @@ def error_of(action):
     return None
 
 
-def fails(action, words):
-    error = error_of(action)
-    assert error and words in error, f"the error is {error and error[:500]}, not one with '{words}'"
-
-
 def at_once(*actions):
     """Runs the actions side by side, and returns their errors."""
     with ThreadPoolExecutor(len(actions)) as threads:
         return list(threads.map(error_of, actions))
-
-
-def until(what, condition):
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.02)
 
 
 def blocked(spark, value):
@@ -135,7 +137,7 @@ def blocked(spark, value):
 # One user alone gets what plain Spark gives.
 
 
-@case("as_in_plain_spark")
+@case("as_in_plain_spark", "short")
 def an_overwrite_keeps_its_rows_with_version_2_of_the_committer(it):
     ana, table, key = it.ana, it.table, "mapreduce.fileoutputcommitter.algorithm.version"
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT id FROM range(10)")
@@ -155,7 +157,7 @@ def an_overwrite_keeps_its_rows_with_version_2_of_the_committer(it):
     equal(names(location(ana, f"{table}_days")), ["_SUCCESS", "day=0", "day=1", "day=2"], "the table's folder")
 
 
-@case("as_in_plain_spark")
+@case("own_committer")
 def an_overwrite_with_another_committer_takes_nothing_of_a_dead_job(it):
     add_file(it.folder, 8)
     add_file(it.folder / "_temporary/0/task_202601010000_0001_m_000009", 9)
@@ -164,7 +166,7 @@ def an_overwrite_with_another_committer_takes_nothing_of_a_dead_job(it):
     equal(ids(it.ana, by_path(it.folder)), [0, 1], "the folder")
 
 
-@case("as_in_plain_spark")
+@case("as_in_plain_spark", "short")
 def an_overwrite_without_rows_removes_the_folder_of_its_partition(it):
     ana, table = it.ana, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet PARTITIONED BY (day) AS SELECT id, id AS day FROM range(2)")
@@ -213,7 +215,7 @@ def a_glob_reads_the_tables_of_a_schema_and_a_dropped_table_leaves_nothing(it):
     equal(names(it.folder / "schema"), [], "the schema's folder")
 
 
-@case("as_in_plain_spark")
+@case("as_in_plain_spark", "short")
 def drop_table_if_exists_needs_no_schema(it):
     it.ana.sql(f"DROP TABLE IF EXISTS {it.table}.anything")
 
@@ -225,7 +227,7 @@ def a_failed_save_as_table_with_overwrite_leaves_no_table(it):
     equal(it.ana.catalog.tableExists(it.table), False, "whether the table exists")
 
 
-@case("as_in_plain_spark")
+@case("as_in_plain_spark", "short")
 def a_new_table_never_deletes_files_of_others(it):
     add_file(it.folder, 1)
     (it.folder / "_temporary/17").mkdir(parents=True)
@@ -251,7 +253,7 @@ def a_frame_whose_folder_is_gone_has_its_cached_rows_or_fails(it):
 # Settings.
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def sparks_own_commit_protocol_is_ignored_with_a_note(it):
     ana, table = it.ana, it.table
     assert ana.sql(f"SET {PROTOCOL}={SPARKS_PROTOCOL}").first().value.startswith("ignored: ")
@@ -265,7 +267,7 @@ def sparks_own_commit_protocol_is_ignored_with_a_note(it):
     equal(ids(ana, table), [1], "the table after a failed OVERWRITE")
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def save_as_table_does_not_drop_the_table_that_it_reads(it):
     ana, table = it.ana, it.table
     ana.conf.set("spark.sql.orc.impl", "hive")
@@ -289,7 +291,76 @@ def is_from_cache(spark, table):
     return "InMemoryRelation" in spark.sql(f"EXPLAIN SELECT id FROM {table}").first()[0]
 
 
+@case("with_the_plug_in", "launched")
+def each_port_reads_what_another_has_just_written(it):
+    t, rest = it.table, Rest(REST, headers={"X-Libra-User": "cid", "X-Libra-Client-Session": str(uuid.uuid4())}).sql
+    ana, ben = (lambda sql, spark=spark: spark.sql(sql).collect() for spark in (it.ana, it.ben))
+    with dbapi.connect(f"grpc+tcp://{FLIGHT}", autocommit=True) as connection:
+
+        def flight(sql):
+            with connection.cursor() as cursor:
+                cursor.execute(sql)
+                return cursor.fetchall()
+
+        for writer, statements, rows in [
+            (ana, f"CREATE TABLE {t} (id INT, day INT) USING parquet PARTITIONED BY (day)", []),
+            (ben, f"INSERT INTO {t} VALUES (1, 0)", [(1, 0)]),
+            (rest, f"INSERT INTO {t} VALUES (2, 0)", [(1, 0), (2, 0)]),
+            (flight, f"INSERT OVERWRITE {t} PARTITION (day = 0) VALUES (3)", [(3, 0)]),
+            (ana, f"DROP TABLE {t}; CREATE TABLE {t} USING parquet AS SELECT 4 AS id", [(4,)]),
+            (ben, f"INSERT OVERWRITE {t} VALUES (5)", [(5,)]),
+            (ana, f"ALTER TABLE {t} ADD COLUMNS (more INT)", [(5, None)]),
+        ]:
+            for sql in statements.split("; "):
+                writer(sql)
+            found = [sorted(map(tuple, reader(f"SELECT * FROM {t}"))) for reader in (ana, ben, rest, flight)]
+            equal(found, [rows] * 4, f"Ana, Ben, REST and Flight SQL after {statements}")
+
+
+@case("with_the_plug_in", "short", "launched")
+def each_kind_of_view_shows_what_another_server_writes(it):
+    ana, ben, table = it.ana, it.ben, it.table
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 0L AS id")
+    ana.sql(f"CREATE VIEW {table}_view AS SELECT * FROM {table}")
+    ben.sql(f"CREATE TEMPORARY VIEW of_sql AS SELECT * FROM {table}")
+    ben.table(table).createTempView("of_frame")
+    ben.read.parquet(str(location(ben, table))).createTempView("of_path")
+    # Each has a write of its own, because one read could refresh the files for the others.
+    for value, source in enumerate([table, f"{table}_view", "of_sql", "of_frame", "of_path"], 1):
+        read_often(ben, source)
+        ana.sql(f"INSERT INTO {table} VALUES ({value})")
+        equal(ids(ben, source), [*range(value + 1)], source)
+
+
 @case("with_the_plug_in")
+def a_table_shows_what_a_stream_of_another_server_writes(it):
+    it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT) USING parquet")
+    source = it.ana.readStream.format("rate-micro-batch").options(rowsPerBatch=1, numPartitions=1).load()
+    for rows in ([0], [0, 1]):
+        read_often(it.ben, it.table)
+        writer = source.selectExpr("value AS id").writeStream.option("checkpointLocation", str(it.folder))
+        writer.trigger(availableNow=True).toTable(it.table).awaitTermination()
+        equal(ids(it.ben, it.table), rows, "the table")
+
+
+@case("with_the_plug_in", "short")
+def a_cached_view_with_current_user_shows_nobody_the_rows_of_others(it):
+    ana, table, view = it.ana, it.table, f"{it.table}_mine"
+    eve = open_session("eve", lambda it: server_of(it) == server_of(ana))
+    ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 'ana' AS owner, 1 AS id")
+    ana.sql(f"CREATE VIEW {view} AS SELECT * FROM {table} WHERE owner = current_user()")
+    ana.sql(f"CACHE TABLE {view}")
+    equal([ids(ana, view), ids(eve, view)], [[1], []], "at first")
+    # A write makes Spark fill the cache again.
+    eve.sql(f"INSERT INTO {table} VALUES ('ana', 2), ('eve', 3)")
+    equal([ids(ana, view), ids(eve, view)], [[1, 2], [3]], "after a write on this server")
+    it.ben.sql(f"INSERT INTO {table} VALUES ('ana', 4), ('ben', 5)")
+    equal([ids(user, view) for user in (eve, ana, it.ben)], [[3], [1, 2, 4], [5]], "after a write on another server")
+    eve.stop()
+    ana.catalog.clearCache()
+
+
+@case("with_the_plug_in", "short")
 def a_cached_table_shows_what_another_server_writes(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet PARTITIONED BY (day) AS SELECT id, 1 AS day FROM range(2)")
@@ -330,7 +401,7 @@ def a_cached_text_table_of_hive_shows_new_rows(it):
     it.ben.catalog.clearCache()
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def refresh_table_shows_a_copied_file_to_everybody(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
@@ -388,7 +459,7 @@ def rows_of_hives_writer_are_seen_by_a_user_who_reads_meanwhile(it):
     equal((ids(ben, table), ids(ben, f"{table}_too")), ([7], [7]), "after a statement with two INSERTs")
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def a_replaced_function_has_its_new_body_for_everybody(it):
     ana, ben, name = it.ana, it.ben, it.table
     ben.sql("CREATE TEMPORARY FUNCTION own() RETURNS INT RETURN 7")
@@ -418,6 +489,43 @@ def new_columns_and_files_are_seen_through_identifier_and_the_second_reader(it):
 # Two writers.
 
 
+def two_files(value):
+    """A query for two rows in two tasks. They sleep, so that two writes that begin together overlap."""
+    return f"SELECT {value} AS id FROM range(0, 2, 1, 2) WHERE reflect('java.lang.Thread', 'sleep', 500L) != ''"
+
+
+@case("with_the_plug_in", "short", "launched")
+def concurrent_inserts_and_overwrites_are_serializable(it):
+    plain, days = it.table, f"{it.table}_days"
+    it.ana.sql(f"CREATE TABLE {plain} (id INT) USING parquet")
+    it.ana.sql(f"CREATE TABLE {days} (id INT, day INT) USING parquet PARTITIONED BY (day)")
+    # Ana writes `value`, and Ben the next number.
+    for table, value, of_ana, of_ben, allowed in [
+        (plain, 1, "OVERWRITE %s", "OVERWRITE %s", [[1], [2]]),
+        (plain, 3, "INTO %s", "OVERWRITE %s", [[4], [3, 4]]),
+        (days, 1, "INTO %s PARTITION (day = 0)", "INTO %s PARTITION (day = 0)", [[1, 2]]),
+        (days, 3, "OVERWRITE %s PARTITION (day = 0)", "OVERWRITE %s PARTITION (day = 1)", [[3, 4]]),
+    ]:
+        first, second = f"INSERT {of_ana % table} {two_files(value)}", f"INSERT {of_ben % table} {two_files(value + 1)}"
+        equal(at_once(lambda: it.ana.sql(first), lambda: it.ben.sql(second)), [None, None], "the errors")
+        found = ids(it.ana, table)
+        assert found in [sorted(values * 2) for values in allowed], f"{found} after {first} and {second}"
+
+
+@case("with_the_plug_in", "short")
+def concurrent_creates_leave_the_rows_of_one_that_succeeds(it):
+    def create(spark, value, drops):
+        if drops:
+            spark.sql(f"DROP TABLE IF EXISTS {it.table}")
+        spark.sql(f"CREATE TABLE {it.table} USING parquet AS {two_files(value)}")
+
+    for values, drops in [((1, 2), False), ((3, 4), True)]:
+        errors = at_once(lambda: create(it.ana, values[0], drops), lambda: create(it.ben, values[1], drops))
+        succeeded = [[value, value] for value, error in zip(values, errors) if not error]
+        found = ids(it.ana, it.table)
+        assert found in succeeded and (drops or len(succeeded) == 1), f"{found} after {errors}"
+
+
 @case("with_the_plug_in")
 def two_writers_of_a_new_folder_leave_the_rows_of_one(it):
     for mode in ("overwrite", "ignore", "error"):
@@ -441,12 +549,12 @@ def two_writers_of_a_new_table_both_append_or_both_replace(it):
 
 
 def waits_for_lock(sql):
-    running = json.load(urlopen(f"{REST}/api/v1/statements?state=running"))["statements"]
-    details = (json.load(urlopen(f"{REST}/api/v1/statements/{it['jobId']}")) for it in running if it["code"] == sql)
+    api = Rest(REST)
+    details = (api.current(it) for it in api.statements("running") if it["code"] == sql)
     return any(it.get("waitingFor", {}).get("jobIds") for it in details)
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
@@ -459,13 +567,13 @@ def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
 
     def line_up(spark, sql):
         statement = threads.submit(spark.sql, sql)
-        until(f"`{sql}` waits", lambda: waits_for_lock(sql))
+        wait_until(f"`{sql}` waits", lambda: waits_for_lock(sql))
         return statement
 
     with ThreadPoolExecutor(3) as threads:
         threads.submit(hold_lock)
         try:
-            until("the first OVERWRITE runs", (folder / "_temporary").exists)
+            wait_until("the first OVERWRITE runs", (folder / "_temporary").exists)
             drop = line_up(ana, f"DROP TABLE {table}")
             overwrite = line_up(ben, f"INSERT OVERWRITE {table} VALUES (2)")
         finally:
@@ -483,12 +591,12 @@ def during_insert(it, head, other):
     with ThreadPoolExecutor(1) as thread:
         error = thread.submit(error_of, lambda: it.ana.sql(insert))
         has_begun = it.ana.sql(f"SELECT reflect('java.lang.System', 'getProperty', '{key}') = 'x' FROM range(1)")
-        until("the INSERT runs", lambda: has_begun.first()[0] or error.done())
+        wait_until("the INSERT runs", lambda: has_begun.first()[0] or error.done())
         it.ben.sql(other)
         return error.result()
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def an_insert_that_succeeds_beside_ddl_has_its_rows_in_the_table(it):
     ana, table = it.ana, it.table
     ana.sql(f"CREATE TABLE {table} (id BIGINT) USING parquet")
@@ -501,7 +609,7 @@ def an_insert_that_succeeds_beside_ddl_has_its_rows_in_the_table(it):
     equal(ids(ana, table), [1, 7], "the renamed partition")
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def two_overwrites_of_a_new_partition_leave_the_rows_of_one(it):
     it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT, day INT) USING parquet PARTITIONED BY (day)")
     it.ben.sql("SET spark.sql.sources.partitionOverwriteMode = dynamic")
@@ -540,7 +648,7 @@ def a_view_of_another_schema_follows_its_table(it):
     equal(ids(ben, f"{schema}.v"), [2], "after SET LOCATION")
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def a_view_of_a_folder_with_other_partition_columns_fails(it):
     def view_after_change(before, after, schema="id BIGINT"):
         folder = it.folder / uuid.uuid4().hex
@@ -567,13 +675,13 @@ def the_values_of_partitions_can_end_with_a_slash(it):
     equal(ids(it.ana, it.table), [1], "the rows")
 
 
-@case("as_in_plain_spark")
+@case("as_in_plain_spark", "short")
 def a_folder_can_have_a_colon_in_its_name(it):
     it.ana.range(2).write.parquet(f"{it.folder}/10:00/rows")
     equal(ids(it.ana, by_path(f"{it.folder}/10:00/rows")), [0, 1], "the rows")
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
     ana, table = it.ana, it.table
     # The hash of this job's id, in Java, is the number of its folder.
@@ -628,7 +736,7 @@ def two_overwrites_leave_the_rows_of_one_although_a_commit_takes_60_s(it):
     def race(folder, overwrite):
         with ThreadPoolExecutor(1) as thread:
             first = thread.submit(overwrite, it.ana, range(60))
-            until("the commit begins", lambda: published(folder) or first.done())
+            wait_until("the commit begins", lambda: published(folder) or first.done())
             began = time.monotonic()
             overwrite(it.ben, range(1000, 1001))
             first.result()
@@ -651,10 +759,10 @@ def a_commit_stops_when_it_has_lost_its_lock(it):
     release = [os.environ["LIBRA_TEST_BIN"], "admin", "locks", "release", server, "--yes"]
     with ThreadPoolExecutor(3) as threads:
         writes = {folder: threads.submit(overwrite, it.ana, range(60)) for folder, overwrite in slow_writers(it)}
-        until("all commits begin", lambda: all(map(published, writes)))
+        wait_until("all commits begin", lambda: all(map(published, writes)))
         os.kill(process, signal.SIGSTOP)
         try:
-            until("the locks are released", lambda: subprocess.run(release, capture_output=True).returncode == 0)
+            wait_until("the locks are released", lambda: subprocess.run(release, capture_output=True).returncode == 0)
         finally:
             os.kill(process, signal.SIGCONT)
         for folder, write in writes.items():
@@ -662,24 +770,5 @@ def a_commit_stops_when_it_has_lost_its_lock(it):
             assert published(folder) < 60, f"the commit to {folder} has gone on"
 
 
-def run(function):
-    """Runs a case. Returns whether it has passed."""
-    users, began = Users(), time.monotonic()
-    try:
-        function(users)
-        print(f"ok      {time.monotonic() - began:5.1f} s  {function.__name__}", flush=True)
-        return True
-    except Exception:
-        print(f"FAILED  {function.__name__}\n{traceback.format_exc(limit=3)[:2000]}", flush=True)
-        return False
-    finally:
-        users.close()
-
-
-def chosen(group):
-    return [function for function in CASES[group] if {group, function.__name__} & {*GROUP.split(",")}]
-
-
 # One by one, because the load of one case would keep the sessions of the next from a server.
-passed = [run(function) for group in CASES for function in chosen(group)]
-sys.exit(0 if passed and all(passed) else 1)
+run_cases(CASES)
