@@ -104,7 +104,6 @@ PURE = [
     "raft/src/formation/decide.rs",
     "raft/registry/src/**/*.rs",
     "raft/src/succession.rs",
-    "tests/src/scenarios/cancel/plan.rs",
     "tests/src/chaos/act.rs",
     "tests/src/chaos/draw.rs",
     "tests/src/chaos/fault.rs",

@@ -62,7 +62,7 @@ impl Kind {
         }
     }
 
-    /// Whether clients submit this kind of statement to that server. `libra-chaos cancel` tests writes on
+    /// Whether clients submit this kind of statement to that server. `libra-chaos lake` tests writes on
     /// a real Spark.
     pub(crate) fn is_used_with(self, dialect: Dialect) -> bool {
         self != Self::Writing || dialect == Dialect::Stub

@@ -7,7 +7,6 @@
 
 mod balancer;
 pub mod batches;
-mod cancel;
 mod cluster;
 mod commits;
 mod compare;
@@ -39,7 +38,6 @@ use crate::report::Report;
 /// All scenarios. `--help` shows the first paragraph of each struct's comment.
 const SCENARIOS: &[Entry] = &[
     entry::<batches::Batches>("batches"),
-    entry::<cancel::Cancel>("cancel"),
     entry::<cluster::Cluster>("cluster"),
     entry::<commits::Commits>("commits"),
     entry::<compare::Compare>("compare"),

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use libra_tests::harness::{Libra, Marker, SharedSpark, SparkServer, State, Submit, until};
-use libra_tests::scenarios;
 
 use super::{TIME_LIMIT, assert_succeeded, start_coordinator};
 
@@ -82,17 +81,6 @@ async fn real_a_queued_statement_that_is_cancelled_never_starts() -> Result<()> 
         State::Cancelled
     );
     Ok(())
-}
-
-/// The short form of `libra-chaos cancel`.
-#[tokio::test]
-async fn real_a_cancelled_insert_has_written_nothing() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let line = format!(
-        "cancel --short --at-once 3 --latest-ms 2000 --spark {}",
-        spark.address
-    );
-    scenarios::run(&line).await?.passed()
 }
 
 /// Each task of a JDBC write commits its own rows. Those of a Parquet write do not.
