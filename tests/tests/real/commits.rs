@@ -15,6 +15,11 @@ const TIME_LIMIT: Duration = Duration::from_secs(120);
 const ROWS: u64 = 20_000;
 
 #[tokio::test]
+async fn real_failed_commits_report_what_they_wrote() -> Result<()> {
+    passes("commits --without-hdfs --only ^overwrite --count 4", seed()).await
+}
+
+#[tokio::test]
 async fn long_real_failed_commits_on_local_files_and_hdfs_report_what_they_wrote() -> Result<()> {
     passes("commits --count 12", seed()).await
 }

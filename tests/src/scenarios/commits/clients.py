@@ -3,13 +3,10 @@
 import dataclasses
 import json
 import re
-import time
-import urllib.error
-import urllib.request
 from pathlib import Path
 
+from libra_kit import HttpError, Rest, fetch_json, spark_session, wait_until
 from pyspark.errors import PySparkException
-from pyspark.sql.connect.session import SparkSession
 
 
 @dataclasses.dataclass
@@ -26,25 +23,16 @@ def written_in(message):
     return found and found[1]
 
 
-def call(url, method="GET", body=None):
-    request = urllib.request.Request(url, body and json.dumps(body).encode(), {"Content-Type": "application/json"}, method=method)
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
-        return json.loads(response.read() or "null")
-
-
 class Libra:
     def __init__(self, ready):
-        while not Path(ready).exists():
-            time.sleep(0.2)
+        wait_until("Spark and Libra are ready", Path(ready).exists, 600)
         self.ports = json.loads(Path(ready).read_text())
-        self.api = self.ports["rest"].removesuffix("/").removesuffix("/api/v1") + "/api/v1"
-        self.spark = SparkSession.builder.remote(f"sc://127.0.0.1:{self.ports['connect']}").create()
+        self.api = Rest(self.ports["rest"])
+        self.spark = spark_session(f"sc://127.0.0.1:{self.ports['connect']}")
 
     def sql(self, code):
         """Runs a statement through REST."""
-        statement = call(f"{self.api}/sessions/default/statements?wait=50", "POST", {"code": code, "reuse": False})
-        while statement["state"] in ("queued", "running"):
-            statement = call(f"{self.api}/statements/{statement['jobId']}?wait=50")
+        statement = self.api.run(code, reuse=False)
         error = statement.get("error")
         text = f"{error['errorClass']}: {error['message']}" if error else ""
         return End(statement["state"] == "succeeded", statement.get("written"), text, statement.get("result", {}).get("rows"))
@@ -102,13 +90,13 @@ class Hdfs:
 
     def as_superuser(self, path, operation, method="PUT", **parameters):
         query = "".join(f"&{key}={value}" for key, value in parameters.items())
-        return call(f"{self.web}/webhdfs/v1/tables/{path}?user.name=hdfs&op={operation}{query}", method)
+        return fetch_json(method, f"{self.web}/webhdfs/v1/tables/{path}?user.name=hdfs&op={operation}{query}")
 
     def statuses(self, folder):
         try:
             return self.as_superuser(folder, "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]
-        except urllib.error.HTTPError as error:
-            assert error.code == 404, error
+        except HttpError as error:
+            assert error.status == 404, error
             return []
 
     def list(self, folder):

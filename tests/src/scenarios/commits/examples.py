@@ -13,8 +13,8 @@ def expect(end, written, error=""):
     assert end.written == written and error in end.error and end.has_succeeded == (not error), end
 
 
-def three_partitions(libra, name):
-    table = f"hdfs_tables.{name}"
+def three_partitions(libra, files, name):
+    table = f"{files.name}_tables.{name}"
     create = f"CREATE TABLE {table} (id INT, p INT) USING csv PARTITIONED BY (p)"
     libra.rows(create, f"INSERT INTO {table} VALUES (1, 1), (2, 2), (3, 3)")
     return table
@@ -86,8 +86,8 @@ def other_ports_say_it_in_the_message(libra, *_):
     expect(libra.pyspark(lambda spark: spark.sql(BAD_ROWS).write.saveAsTable("ports", mode="overwrite")), "unknown", "bad row")
 
 
-def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(libra, faults, _):
-    table = three_partitions(libra, "dying")
+def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(libra, faults, files):
+    table = three_partitions(libra, files, "dying")
     faults.arm(Fault("metastore", at_first_change, "before", True))
     end = libra.sql(f"INSERT INTO {table} VALUES (5, 1), (5, 5)")
     faults.arm(None)
@@ -97,13 +97,13 @@ def a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome(li
     expect(libra.sql(f"INSERT INTO {table} VALUES (6, 1), (6, 6)"), "no", "Exception")
 
 
-def ddl_has_written_nothing_while_the_metastore_is_down(libra, faults, _):
-    table = three_partitions(libra, "outage")
+def ddl_has_written_nothing_while_the_metastore_is_down(libra, faults, files):
+    table = three_partitions(libra, files, "outage")
     faults.arm(Fault("metastore", 0, "before", True))
     for code in [
         "CREATE SCHEMA outage",
-        "DROP SCHEMA hdfs_tables CASCADE",
-        "ALTER SCHEMA hdfs_tables SET PROPERTIES (a = 1)",
+        f"DROP SCHEMA {files.name}_tables CASCADE",
+        f"ALTER SCHEMA {files.name}_tables SET PROPERTIES (a = 1)",
         "CREATE VIEW outage AS SELECT 1 AS id",
         "CREATE FUNCTION outage() RETURNS INT RETURN 1",
         f"CREATE TABLE outage LIKE {table}",
@@ -141,9 +141,9 @@ def hives_writer_is_judged_by_a_partition_outside_of_the_table(libra, faults, hd
         assert (end.written, len(libra.rows(f"SELECT * FROM {table}"))) == (written, rows), (fault, end)
 
 
-def hives_overwrite_does_not_succeed_with_old_rows(libra, faults, _):
+def hives_overwrite_does_not_succeed_with_old_rows(libra, faults, files):
     """Each listing of the table's folder fails once. Hive ignores the failure of the one that finds the old files."""
-    table = "hdfs_tables.stale"
+    table = f"{files.name}_tables.stale"
     libra.rows(f"CREATE TABLE {table} (id INT) STORED AS textfile", f"INSERT INTO {table} VALUES (0)")
     errors = ""
     for number in itertools.count(1):
@@ -176,7 +176,7 @@ def an_overwrite_that_hdfs_refuses_keeps_all_rows(libra, _, hdfs):
             hdfs.as_superuser(path, "SETPERMISSION", permission=1777)
 
     for protect, error in [(of_another_user, "AccessControlException"), (with_snapshot, "napshot"), (in_sticky_folder, "sticky")]:
-        table, folder = three_partitions(libra, protect.__name__), f"schema/{protect.__name__}"
+        table, folder = three_partitions(libra, hdfs, protect.__name__), f"schema/{protect.__name__}"
         protect(folder)
         before = data_files(hdfs, folder)
         for mode, rows in [("static", "(7, 1)"), ("dynamic", "(7, 1), (7, 2), (7, 3)")]:
@@ -190,7 +190,7 @@ def an_overwrite_that_hdfs_refuses_keeps_all_rows(libra, _, hdfs):
 
 
 def new_partitions_get_the_mode_of_the_umask(libra, _, hdfs):
-    table = three_partitions(libra, "modes")
+    table = three_partitions(libra, hdfs, "modes")
     hdfs.as_superuser("schema/modes", "SETPERMISSION", permission=777)
     for mode, verb, partition in [("static", "OVERWRITE", 1), ("static", "INTO", 2), ("dynamic", "OVERWRITE", 3)]:
         setting = "spark.sql.sources.partitionOverwriteMode"
@@ -206,14 +206,16 @@ def a_name_quota_leaves_no_folders(libra, _, hdfs):
     assert hdfs.list("schema/quota") == [], hdfs.list("schema/quota")
 
 
-ALL = [
+ON_ANY_FILES = [
     each_kind_of_statement_says_what_it_has_written,
     other_ports_say_it_in_the_message,
     a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome,
     ddl_has_written_nothing_while_the_metastore_is_down,
     a_repeated_request_that_finds_its_own_effect_gives_an_unknown_outcome,
-    hives_writer_is_judged_by_a_partition_outside_of_the_table,
     hives_overwrite_does_not_succeed_with_old_rows,
+]
+ON_HDFS = [
+    hives_writer_is_judged_by_a_partition_outside_of_the_table,
     an_overwrite_that_hdfs_refuses_keeps_all_rows,
     new_partitions_get_the_mode_of_the_umask,
     a_name_quota_leaves_no_folders,

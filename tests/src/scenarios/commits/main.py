@@ -126,26 +126,29 @@ class Series:
             return f"`written: unknown` before the first visible change: {end.error:.300}"
         return None
 
-    def draw_faults(self, dice):
+    def draw_faults(self, seed):
         """Runs the write once to learn its steps. Puts the faults in order: those of the commit come first."""
         end, steps, _, broken = self.run(None)
         assert end.has_succeeded and not broken, f"{self.name}: {end.error} {broken}"
-        rounds = collections.defaultdict(list)
+        # For each round its faults, with a random rank.
+        rounds = collections.defaultdict(dict)
         numbers = collections.Counter()
         # A commit begins by looking for the marker in its job's folder.
         is_commit = lambda step: step.name == "status" and step.paths[0].endswith("/_temporary/job")
         commit = 0 if self.write.kept is None else next(n for n, step in enumerate(steps) if is_commit(step))
         for index, step in enumerate(steps):
+            # Libra's health checks add calls to the metastore. With dice for each step, they change no other draw.
+            dice = random.Random(f"{seed} {self.name} {step.name} {sum(it.name == step.name for it in steps[:index])}")
             kinds = [("before", True)] + [("after", True), ("after", False)] * step.is_change
             if step.service == "files":
                 kinds += [("before", False)] + [("refused", False)] * step.is_change
             dice.shuffle(kinds)
             for turn, kind in enumerate(kinds):
                 is_early = step.is_change or (turn == 0 and (index >= commit or dice.random() < 0.15))
-                rounds[0 if is_early else turn + 1].append(Fault(step.service, numbers[step.service], *kind))
+                rounds[0 if is_early else turn + 1][Fault(step.service, numbers[step.service], *kind)] = dice.random()
             numbers[step.service] += 1
         for turn in sorted(rounds):
-            self.untried += dice.sample(rounds[turn], len(rounds[turn]))
+            self.untried += sorted(rounds[turn], key=rounds[turn].get)
         self.urgent = len(rounds[0])
         return len(steps)
 
@@ -157,15 +160,16 @@ def main():
     warnings.simplefilter("ignore")
     faults = Faults(setup["filesPort"], setup["proxyPort"], setup["metastore"])
     libra = Libra(setup["ready"])
-    if "bucket" in setup:
-        stores = [Bucket(setup["bucket"])]
-    else:
-        stores = [LocalFiles(setup["folder"]), Hdfs(setup["hdfs"], setup["webHdfs"])]
+    stores = [Bucket(setup["bucket"]) if "bucket" in setup else LocalFiles(setup["folder"])]
+    fixed = examples.ON_ANY_FILES
+    if "hdfs" in setup:
+        stores.append(Hdfs(setup["hdfs"], setup["webHdfs"]))
+        fixed = fixed + examples.ON_HDFS
     for files in stores:
         libra.rows(f"CREATE SCHEMA {files.name}_tables LOCATION '{files.url}/schema'")
     counts, broken = collections.Counter(), []
 
-    for example in examples.ALL if setup["examples"] else []:
+    for example in fixed if setup["examples"] else []:
         try:
             example(libra, faults, stores[-1])
             counts["examples"] += 1
@@ -175,15 +179,16 @@ def main():
         faults.arm(None)
 
     dice = random.Random(setup["seed"])
-    if setup["short"]:
+    is_sample = setup["short"] and not setup["only"]
+    if is_sample:
         chosen = [(dice.choice(stores), write) for write in dice.sample(WRITES, 4)]
     else:
         chosen = list(itertools.product(stores, WRITES))
     if "bucket" not in setup:
-        chosen += [(stores[0], write) for write in (dice.sample(DDL, 1) if setup["short"] else DDL)]
+        chosen += [(stores[0], write) for write in (dice.sample(DDL, 1) if is_sample else DDL)]
     chosen = [(files, write) for files, write in chosen if re.search(setup["only"], f"{write.name} on {files.name}")]
     all_series = [Series(libra, faults, files, write) for files, write in chosen]
-    counts["steps of the writes"] = sum(series.draw_faults(dice) for series in all_series)
+    counts["steps of the writes"] = sum(series.draw_faults(setup["seed"]) for series in all_series)
     hit = set()
     print(sum(it.urgent for it in all_series), "faults in commits", flush=True)
 

@@ -33,6 +33,9 @@ pub(super) struct Commits {
     /// Leaves out the fixed examples.
     #[arg(long)]
     without_examples: bool,
+    /// Keeps all tables in local files, and leaves out the examples that need HDFS.
+    #[arg(long, conflicts_with = "lake")]
+    without_hdfs: bool,
     /// Keeps the tables on s3a, and leaves out the examples and DDL. Needs what the scenario `lake` needs.
     #[arg(long)]
     lake: bool,
@@ -69,6 +72,10 @@ impl Scenario for Commits {
                     None,
                 )
             }
+            Catalog::Local(metastore) if self.without_hdfs => {
+                let spark = metastore.spark(SparkServer::builder());
+                (with_faults(spark, &[LOCAL], "", &classes)?, None)
+            }
             Catalog::Local(metastore) => {
                 let hdfs = Yarn::start_only_hdfs().await?;
                 [setup["hdfs"], setup["webHdfs"]] = hdfs.hdfs_urls().map(|url| json!(url));
@@ -84,7 +91,6 @@ impl Scenario for Commits {
         command
             .arg(format!("{SOURCES}/main.py"))
             .arg(setup.to_string());
-        command.env("PYTHONDONTWRITEBYTECODE", "1");
         let log = options.report.as_deref().unwrap_or(folder.path());
         std::fs::create_dir_all(log)?;
         let mut script = GroupProcess::start("main.py", command, &log.join("commits.log"))?;
