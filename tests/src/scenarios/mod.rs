@@ -13,7 +13,7 @@ mod compare;
 mod connect;
 mod exclusive_servers;
 mod kill;
-mod lake;
+pub mod lake;
 mod lost_servers;
 mod mcp;
 pub mod preemption;

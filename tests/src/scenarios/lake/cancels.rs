@@ -6,8 +6,10 @@ use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep_until};
 
 use super::site::{Site, TIME_LIMIT, User, Write, publishes};
-use crate::dice::Dice;
-use crate::harness::{GroupProcess, State, Statement, Submit, pyspark, sleep_for, until};
+use crate::dice::{Dice, seed};
+use crate::harness::{
+    GroupProcess, Lake, Libra, State, Statement, Submit, pyspark, sleep_for, until,
+};
 use crate::report::Report;
 
 /// A request is held for this long after a stop, so that the stop reaches Spark first. Both orders are allowed.
@@ -33,92 +35,123 @@ pub(super) async fn run(
     dice: &mut Dice,
     report: &mut Report,
 ) -> Result<()> {
-    let (user, proxy) = (site.user_on(0).await?, &site.lake.store.proxy);
+    let user = site.user_on(0).await?;
     for (format, kinds, count) in [
         ("delta", 3, count),
         ("iceberg", 3, count),
         ("parquet", 2, count.div_ceil(4).max(4)),
     ] {
-        let table = &user.create(&format!("cancels_{format}"), format).await?;
-        // For each kind of write: its requests up to the commit, all its requests, and its time.
-        let mut sizes = Vec::new();
-        for (marker, write) in (1..).zip(&Write::ALL[..kinds]) {
-            let began = Instant::now();
-            proxy.take_requests();
-            user.run(&write.sql(table, marker)).await?;
-            let all = proxy.take_requests();
-            let commit = all
-                .iter()
-                .position(|it| publishes(it, format))
-                .context("no commit")?;
-            sizes.push((commit as u64, all.len() as u64, began.elapsed()));
-        }
-        let mut rows = user.rows(table).await?;
-        for (marker, turn) in (10..).zip(0..count) {
-            let (write, (commit, all, time)) = (Write::ALL[turn % kinds], sizes[turn % kinds]);
-            // Half of the stops come before the commit's request, and half with it or after it.
-            let mut is_counting = (turn / kinds).is_multiple_of(2);
-            let mut left = dice.below(if is_counting { commit } else { all - commit });
-            if is_counting {
-                // The last requests before it belong to the commit already.
-                left = left.min(dice.below(commit));
-            } else if turn < 2 * kinds {
-                // Each kind of write is stopped once at the commit's own request.
-                left = 0;
-            }
-            // One write is held in a task until it has ended. So each run has a stop that comes in time.
-            let is_in_task = turn == 0;
-            let held = proxy.hold(move |request| {
-                if is_in_task {
-                    return writes_rows(request);
-                }
-                is_counting |= publishes(request, format);
-                left = left.wrapping_sub(is_counting.into());
-                left == u64::MAX
-            });
-            let limit = (turn % 11 == 4).then_some(time);
-            let submit = Submit {
-                timeout_seconds: limit.map(|it| it.as_secs_f64()),
-                ..Submit::sql(write.sql(table, marker))
-            };
-            let (job, began) = (user.submit(&submit).await?, Instant::now());
-            let held = tokio::select! {
-                held = held => Some(held?),
-                _ = user.ended(&job) => None,
-            };
-            match limit {
-                // Libra looks for time limits once in a second.
-                Some(limit) => sleep_until(began + limit + Duration::from_secs(1)).await,
-                None => drop(user.cancel(&job).await?),
-            }
-            if is_in_task {
-                user.ended(&job).await?;
-            }
-            sleep_for(HELD_FOR).await;
-            report.add(
-                format!("{format}: stopped after their end"),
-                held.is_none().into(),
-            );
-            drop(held);
-            let ended = user.ended(&job).await?;
-            let wanted = if has_written(&ended, format, report) {
-                write.after(rows, marker)
-            } else {
-                rows
-            };
-            rows = user.rows(table).await?;
-            if rows != wanted {
-                report.broken(format!(
-                    "{table} has {rows:?}, not {wanted:?}, after {ended:?}"
-                ));
-            }
-        }
-        for end in ["succeeded", "stopped"] {
-            report.require(&format!("{format}: {end}"), (count / 5).max(1));
-        }
+        let table = &stop_writes(&site.lake, &user, format, kinds, count, dice, report).await?;
         interrupt_notebooks(site, &user, table, format, report).await?;
     }
     Ok(())
+}
+
+/// The shortest form, for one server: for each table format, cancels one INSERT in a task and one in its commit.
+///
+/// # Errors
+/// If a table does not match the reported state.
+pub async fn cancel_inserts(lake: &Lake, node: &Libra) -> Result<()> {
+    let (user, dice, report) = (
+        User::of(node, "ann"),
+        &mut Dice::new(seed(), 0),
+        &mut Report::default(),
+    );
+    for format in ["delta", "iceberg"] {
+        Box::pin(stop_writes(lake, &user, format, 1, 2, dice, report)).await?;
+    }
+    report.passed()
+}
+
+/// Stops `count` writes of the first `kinds` of [`Write::ALL`]. Returns the name of their table.
+async fn stop_writes(
+    lake: &Lake,
+    user: &User,
+    format: &'static str,
+    kinds: usize,
+    count: usize,
+    dice: &mut Dice,
+    report: &mut Report,
+) -> Result<String> {
+    let proxy = &lake.store.proxy;
+    let table = &user.create(&format!("cancels_{format}"), format).await?;
+    // For each kind of write: its requests up to the commit, all its requests, and its time.
+    let mut sizes = Vec::new();
+    for (marker, write) in (1..).zip(&Write::ALL[..kinds]) {
+        let began = Instant::now();
+        proxy.take_requests();
+        user.run(&write.sql(table, marker)).await?;
+        let all = proxy.take_requests();
+        let commit = all
+            .iter()
+            .position(|it| publishes(it, format))
+            .context("no commit")?;
+        sizes.push((commit as u64, all.len() as u64, began.elapsed()));
+    }
+    let mut rows = user.rows(table).await?;
+    for (marker, turn) in (10..).zip(0..count) {
+        let (write, (commit, all, time)) = (Write::ALL[turn % kinds], sizes[turn % kinds]);
+        // Half of the stops come before the commit's request, and half with it or after it.
+        let mut is_counting = (turn / kinds).is_multiple_of(2);
+        let mut left = dice.below(if is_counting { commit } else { all - commit });
+        if is_counting {
+            // The last requests before it belong to the commit already.
+            left = left.min(dice.below(commit));
+        } else if turn < 2 * kinds {
+            // Each kind of write is stopped once at the commit's own request.
+            left = 0;
+        }
+        // One write is held in a task until it has ended. So each run has a stop that comes in time.
+        let is_in_task = turn == 0;
+        let held = proxy.hold(move |request| {
+            if is_in_task {
+                return writes_rows(request);
+            }
+            is_counting |= publishes(request, format);
+            left = left.wrapping_sub(is_counting.into());
+            left == u64::MAX
+        });
+        let limit = (turn % 11 == 4).then_some(time);
+        let submit = Submit {
+            timeout_seconds: limit.map(|it| it.as_secs_f64()),
+            ..Submit::sql(write.sql(table, marker))
+        };
+        let (job, began) = (user.submit(&submit).await?, Instant::now());
+        let held = tokio::select! {
+            held = held => Some(held?),
+            _ = user.ended(&job) => None,
+        };
+        match limit {
+            // Libra looks for time limits once in a second.
+            Some(limit) => sleep_until(began + limit + Duration::from_secs(1)).await,
+            None => drop(user.cancel(&job).await?),
+        }
+        if is_in_task {
+            user.ended(&job).await?;
+        }
+        sleep_for(HELD_FOR).await;
+        report.add(
+            format!("{format}: stopped after their end"),
+            held.is_none().into(),
+        );
+        drop(held);
+        let ended = user.ended(&job).await?;
+        let wanted = if has_written(&ended, format, report) {
+            write.after(rows, marker)
+        } else {
+            rows
+        };
+        rows = user.rows(table).await?;
+        if rows != wanted {
+            report.broken(format!(
+                "{table} has {rows:?}, not {wanted:?}, after {ended:?}"
+            ));
+        }
+    }
+    for end in ["succeeded", "stopped"] {
+        report.require(&format!("{format}: {end}"), (count / 5).max(1));
+    }
+    Ok(table.clone())
 }
 
 fn writes_rows(request: &str) -> bool {

@@ -14,6 +14,7 @@ use clap::ValueEnum;
 use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::report::Report;
+pub use cancels::cancel_inserts;
 use site::Site;
 
 const FORMATS: [&str; 3] = ["parquet", "delta", "iceberg"];

@@ -4,10 +4,11 @@ from functools import cache
 from itertools import product
 from pathlib import Path
 
-from common import DENIED, SCHEMA, admin, equal, rest, run_cases, session
+from common import SCHEMA, admin
+from libra_kit import DENIED, equal, fails, run_cases
+from libra_kit.users import rest, session
 from pyspark.pipelines.spark_connect_graph_element_registry import SparkConnectGraphElementRegistry
 from pyspark.pipelines.spark_connect_pipeline import create_dataflow_graph, start_run
-from libra_kit import fails
 
 CATALOGS = {"delta": "spark_catalog", "iceberg": "ice"}
 SQL = {user: rest(user) for user in ("alice", "bob")}

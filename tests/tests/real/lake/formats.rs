@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Lake, Libra, LibraBuilder, SparkBuilder, run_users, tokens_of_users};
+use libra_tests::scenarios::lake::cancel_inserts;
 
-const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+use crate::rights::{ADMIN_TOKEN, with_logins};
+
 const OWNERS: &str = "real/rights/owners.py";
 
 /// For tables of three rows, generated code costs more than it saves.
@@ -20,36 +22,35 @@ fn quick_spark(lake: &Lake) -> SparkBuilder {
 
 /// Returns the node, and the tokens of the scripts' users.
 async fn start_with_rights(node: LibraBuilder) -> Result<(Libra, String)> {
-    let node = node
-        .set("libra.security.authentication", "token")
-        .set("libra.rights", "on")
-        .set("libra.security.roles.admin.users", "admins")
-        .set("libra.bootstrap-token", ADMIN_TOKEN)
-        .start()
-        .await?;
+    let node = with_logins(node).set("libra.rights", "on").start().await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
     Ok((node, tokens))
 }
 
 #[tokio::test]
-async fn real_each_command_of_delta_and_iceberg_needs_its_right() -> Result<()> {
+async fn real_delta_and_iceberg_on_s3a_have_exact_cancels_and_rights() -> Result<()> {
+    let lake = Lake::start().await?;
+    let spark = quick_spark(&lake).start().await?;
+    let without_logins = Libra::on(&spark.address()).start().await?;
+    cancel_inserts(&lake, &without_logins).await?;
+    drop(without_logins);
+    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
+    run_users("real/lake/rights.py", &node, &[&tokens, "short"]).await
+}
+
+#[tokio::test]
+async fn long_real_commands_pipelines_and_streams_of_delta_and_iceberg_need_their_rights()
+-> Result<()> {
     let lake = Lake::start().await?;
     let spark = quick_spark(&lake).start().await?;
     let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
     let arguments = [tokens.as_str(), "iceberg", "parquet", "delta"];
-    run_users("real/lake/rights.py", &node, &arguments).await
-}
-
-#[tokio::test]
-async fn real_pipelines_and_streams_on_delta_and_iceberg_run_as_their_user() -> Result<()> {
-    let lake = Lake::start().await?;
-    let spark = quick_spark(&lake).start().await?;
-    let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
+    run_users("real/lake/rights.py", &node, &arguments).await?;
     run_users("real/lake/flows.py", &node, &[&tokens]).await
 }
 
 #[tokio::test]
-async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Result<()> {
+async fn long_real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Result<()> {
     let lake = Lake::start().await?;
     let extensions = "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";
     let catalog = "org.apache.iceberg.spark.SparkSessionCatalog";
@@ -67,7 +68,7 @@ async fn real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> Resul
 }
 
 #[tokio::test]
-async fn real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
+async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let lake = Lake::start().await?;
     let spark = || quick_spark(&lake).conf("spark.libra.sharedFolder", "s3a://team/shared");
     let (one, other) = tokio::try_join!(spark().start(), spark().start())?;

@@ -1,4 +1,4 @@
-//! Tables on an object store, and tables of Delta Lake and Iceberg. `tests/run slow lake` provides what they need.
+//! Tables on an object store, and tables of Delta Lake and Iceberg. `tests/lake.sh` provides what they need.
 
 mod dev;
 mod formats;

@@ -1,6 +1,6 @@
 """Each command of Delta and Iceberg: who may run it, and what the history says about it.
 
-Alice owns the tables, and Bob owns nothing. The arguments after those of `users.py` name the groups to run.
+Alice owns the tables, and Bob owns nothing. The arguments after those of `libra_kit.users` name the groups to run.
 """
 
 import contextlib
@@ -8,7 +8,9 @@ import re
 import sys
 import tempfile
 
-from common import DENIED, SCHEMA, admin, alice, authors, call, check_query_only_reads, create_schemas, equal, eventually, run_cases, session
+from common import SCHEMA, admin, alice, authors, create_schemas
+from libra_kit import DENIED, equal, eventually, run_cases
+from libra_kit.users import api, call, check_query_only_reads, session
 from pyspark.sql.functions import expr
 
 SESSIONS = {user: session(user) for user in ("admin", "alice", "bob", "reader")}
@@ -26,7 +28,7 @@ def run(user, action, grants=()):
     """Runs SQL, or a function that takes a session."""
     if not isinstance(action, str):
         return action(SESSIONS[user])
-    statement = call(user, "POST", "sessions/default/statements?wait=60", {"code": action})
+    statement = api(user).run(action)
     assert statement["state"] == "succeeded", f"{user}: {statement.get('error', {}).get('message', statement)}"
     SUCCEEDED.append((f"statements/{statement['jobId']}", action, grants))
     return statement["result"]["rows"]
@@ -60,7 +62,7 @@ def needs(group, what, action, grants, users):
     for missing in grants:
         right, _, target = missing.partition(" ")
         lower = {"OWN": ["SELECT", "MODIFY"], "MODIFY": ["SELECT"]}.get(right, [])
-        with granted({*grants, *(f"{it} {target}" for it in lower)} - {missing}):
+        with granted(sorted({*grants, *(f"{it} {target}" for it in lower)} - {missing})):
             assert f"GRANT {right}" in (error := refused("bob", action, f"without {missing}")), error
     with granted(grants):
         if all(grant.startswith("SELECT") for grant in grants):
@@ -365,6 +367,17 @@ def parquet():
         admin(f"GRANT CREATE ON SCHEMA {HOME}_local TO alice")
         yield from kinds("parquet", of_all_formats(f"{HOME}_local.plain", "parquet"))
         yield strangers_see_no_tables, f"{HOME}_local"
+
+
+def short():
+    """The selection for CI: a read, a write from another table, DDL, a change of rows, and hidden code."""
+    for t, using in [(f"{HOME}.orders", "delta"), (f"ice.{SCHEMA}.orders", "iceberg")]:
+        both = of_all_formats(t, using) + of_both_formats(t)
+        yield from kinds(using, [it for it in both if re.search("^SELECT|^INSERT OVERWRITE|TBLPROPERTIES|through a view", it[0])])
+    yield a_constraint_with_code_is_refused_when_rows_are_written
+    yield redirects_need_the_right_code, f"{HOME}.orders"
+    yield a_computed_name_of_a_procedure_is_refused, f"ice.{SCHEMA}.orders"
+    yield strangers_see_no_tables, f"ice.{SCHEMA}"
 
 
 def cases():

@@ -1,12 +1,12 @@
 """Two users share tables of Delta and Iceberg, on two Spark servers and in a batch. Rights are on."""
 
-import os
-import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from common import PORTS, SCHEMA, TOKENS, admin, alice, authors, call, create_schemas, equal, eventually, run_cases, session
+from common import SCHEMA, admin, alice, authors, create_schemas
+from libra_kit import equal, eventually, run_cases
+from libra_kit.users import PORTS, api, call, session, shell
 
 TABLES = {"delta": f"spark_catalog.{SCHEMA}.orders", "iceberg": f"ice.{SCHEMA}.orders"}
 # With them, a DELETE leaves the files as they are.
@@ -58,7 +58,7 @@ def a_result_is_reused_until_the_next_commit(using, writer):
     create(writer, t, using)
     for count in (2, 1):
         for is_reused in (False, True):
-            statement = call("bob", "POST", "sessions/default/statements?wait=40", {"code": f"SELECT id FROM {t}"})
+            statement = api("bob").run(f"SELECT id FROM {t}")
             equal((len(statement["result"]["rows"]), "reused" in statement, statement.get("notReused")), (count, is_reused, None))
         writer.sql(f"DELETE FROM {t} WHERE id = 1")
 
@@ -114,14 +114,11 @@ def a_session_moves_with_its_views(writer, reader):
     reader.read.format("iceberg").load(iceberg).union(reader.table(delta)).createTempView("united")
     expected["united"] = 26
     old = server(reader)
-    with tempfile.NamedTemporaryFile("w") as token:
-        print(TOKENS["admin"], file=token, flush=True)
-        command = [os.environ["LIBRA_TEST_BIN"], "admin", "--token-file", token.name, "servers"]
-        subprocess.run([*command, "drain", old], check=True)
-        try:
-            eventually(lambda: server(reader), server(writer), "the session's server", 60)
-        finally:
-            subprocess.run([*command, "undrain", old], check=True)
+    shell(f"libra admin servers drain {old}")
+    try:
+        eventually(lambda: server(reader), server(writer), "the session's server")
+    finally:
+        shell(f"libra admin servers undrain {old}")
     equal({view: total(reader.table(view)) for view in expected}, expected)
 
 

@@ -6,7 +6,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from common import SCHEMA, alice, create_schemas, equal, remote, rest, run_cases
+from common import SCHEMA, alice, create_schemas
+from libra_kit import equal, run_cases
+from libra_kit.users import remote, rest
 
 
 def build(folder, steps, *options):
