@@ -704,7 +704,7 @@ def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
 
 def slow_writers(it):
     """Three kinds of OVERWRITE, each with its folder. Ana's take a second for each row."""
-    ana, ben, table = it.ana, it.ben, it.table
+    ana, table = it.ana, it.table
     ana.conf.set("mapreduce.output.basename", "slow")
     ana.conf.set("spark.sql.files.maxRecordsPerFile", "1")
     ana.sql(f"CREATE TABLE {table} (id BIGINT) USING parquet")
