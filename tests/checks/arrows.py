@@ -41,7 +41,7 @@ MAY_DECLARE = {
     "libra-admin": {"libra-front"},
     "libra-coordinator": {"libra-dev", "libra-cli", "libra-rest", "libra-connect", "libra-flight", "libra-livy", "libra-thrift", "libra-admin", "libra-drivers"},
     "libra-dev": {"libra-spark-plugin"},
-    "libra-tests": {"libra-api"},
+    "libra-tests": {"libra-api", "libra-dev"},
     "libra-whitebox": {"libra-coordinator", "libra-tests"},
 }
 # Packages for the command line, log output and HTTP servers.

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::install::{Pyspark, cache_folder};
+use crate::install::cache_folder;
+use crate::programs::Pyspark;
 use crate::say;
 use crate::watchdog::{self, Watched};
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::install::Pyspark;
-use crate::settings::{ALL_WRITERS_USE_PLUGIN, Settings};
+use crate::programs::{ALL_WRITERS_USE_PLUGIN, Pyspark};
+use crate::settings::Settings;
 
 /// Environment variables for the coordinators.
 pub(crate) type Variables = Vec<(&'static str, String)>;

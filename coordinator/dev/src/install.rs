@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
+use crate::programs::Pyspark;
 use crate::watchdog::{self, tail};
 use crate::{Stop, say};
 
@@ -23,37 +24,6 @@ const WITHOUT_COMPRESSION: &str = "[bdist_wheel]\ncompression = stored\n";
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 /// Number of lines from the end of pip's output that an error message shows.
 const TAIL_LINES: usize = 15;
-
-/// An installed pyspark.
-pub(crate) struct Pyspark {
-    pub(crate) python: PathBuf,
-    /// The folder to which `SPARK_HOME` must be set.
-    pub(crate) home: PathBuf,
-    /// The Java with the class archive; `None` = the machine's own.
-    pub(crate) java_home: Option<PathBuf>,
-}
-
-impl Pyspark {
-    /// Returns a command that runs a script of Spark in `folder`, without the settings of any other Spark.
-    pub(crate) fn command(&self, script: &str, folder: &Path) -> Command {
-        let mut command = Command::new(self.home.join("bin").join(script));
-        command
-            .current_dir(folder)
-            .env("SPARK_HOME", &self.home)
-            .envs(self.java_variable())
-            .env("SPARK_LOCAL_IP", "127.0.0.1")
-            .env("PYSPARK_PYTHON", &self.python);
-        for name in ["SPARK_CONF_DIR", "SPARK_REMOTE", "PYSPARK_SUBMIT_ARGS"] {
-            command.env_remove(name);
-        }
-        command
-    }
-
-    /// The environment variable that selects the Java with the class archive.
-    pub(crate) fn java_variable(&self) -> Option<(&'static str, String)> {
-        Some(("JAVA_HOME", self.java_home.as_ref()?.display().to_string()))
-    }
-}
 
 /// Name of the folder for the virtual environment, in the cache folder.
 pub(crate) fn venv_name(version: &str) -> String {

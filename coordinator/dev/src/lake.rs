@@ -16,8 +16,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::install::{self, Pyspark};
+use crate::install;
 use crate::options::{Options, TableFormat};
+use crate::programs::Pyspark;
 use crate::settings::Settings;
 use crate::{Stop, say, watchdog};
 

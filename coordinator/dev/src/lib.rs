@@ -6,7 +6,7 @@
 //! commands to paste. When Spark or the metastore ends, [`server`] starts it again.
 //!
 //! [`lake`] adds a table format and an object store to Spark, if the options ask for them. [`class_archive`] makes
-//! later starts faster.
+//! later starts faster. [`programs`] has the commands that start Spark's servers, also for tests.
 //!
 //! `cargo dev` runs the program `libra-dev`, which builds `libra`, installs pyspark at the same time, and then runs
 //! `libra dev`.
@@ -25,6 +25,7 @@ mod metastore;
 mod nodes;
 mod options;
 mod ports;
+pub mod programs;
 mod server;
 mod settings;
 mod spark;
@@ -45,10 +46,10 @@ use anyhow::{Context as _, Result, ensure};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use class_archive::MissingArchive;
-use install::Pyspark;
 use metastore::Metastore;
 use nodes::Nodes;
 use options::{Options, Parsed};
+use programs::Pyspark;
 use settings::Settings;
 use spark::Spark;
 use standalone::Standalone;

@@ -10,10 +10,6 @@ use serde_json::Value;
 use crate::options::Options;
 use crate::say;
 
-/// Setting of Libra's plug-in for Spark. The value `true` promises that all programs that write tables use the
-/// plug-in. Sessions can then keep the file list of a table until a program writes the table
-/// (coordinator/spark-plugin/README.md).
-pub(crate) const ALL_WRITERS_USE_PLUGIN: &str = "spark.libra.allWritersUsePlugin";
 /// The server group of `--elastic`. It is small and quick, so that a user can watch it grow and shrink.
 const ELASTIC_GROUP: [&str; 10] = [
     "min=0",
@@ -101,14 +97,7 @@ impl Settings {
 
     /// Lets Spark use a metastore at this address, with its tables in this folder.
     pub(crate) fn use_catalog(&mut self, (metastore, warehouse): (String, String)) {
-        self.catalog = [
-            ("spark.sql.catalogImplementation", "hive".to_owned()),
-            ("spark.hadoop.hive.metastore.uris", metastore),
-            ("spark.sql.warehouse.dir", warehouse),
-            (ALL_WRITERS_USE_PLUGIN, "true".to_owned()),
-        ]
-        .map(|(key, value)| (key.to_owned(), value))
-        .into();
+        self.catalog = crate::programs::catalog_conf(metastore, warehouse).into();
     }
 
     fn from_json(json: &Value) -> Option<Self> {

@@ -1,25 +1,19 @@
 //! The Spark Connect server.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 
-use crate::install::{Pyspark, cache_folder, remove};
+use crate::install::{cache_folder, remove};
 use crate::options::Options;
 use crate::ports::Ports;
+use crate::programs::{CONNECT_CLASS, CONNECT_STARTED, Conf, Pyspark, server_conf};
 use crate::server::Server;
 use crate::settings::Settings;
 use crate::{Stop, drivers, machine, say};
 
-const PLUGIN_CLASS: &str = "org.libra.spark.LibraInterceptor";
-const SERVER_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectServer";
-/// Text in the server's log that means that the server accepts requests.
-const STARTED: &str = "Spark Connect server started at";
 const UI_PORT: u16 = 4_040;
 /// Minimum number of cores for Spark. With fewer, statements would wait for each other's tasks.
 const MIN_CORES: usize = 2;
@@ -67,14 +61,9 @@ impl Spark {
         let folder = settings.data_dir.join("spark");
         let (port, ui_port) = choose_ports(&folder, options, ports)?;
         let conf = conf(settings, &folder, port, ui_port, plugin);
-        let log = prepare(&folder, &conf)
-            .with_context(|| format!("cannot write to {}", folder.display()))?;
-        let mut command = pyspark.command("spark-submit", &folder);
-        command
-            .args(options.has_lake().then_some("--load-spark-defaults"))
-            .arg("--properties-file")
-            .arg(folder.join("spark.conf"))
-            .args(["--class", SERVER_CLASS, "spark-internal"]);
+        let log =
+            prepare(&folder).with_context(|| format!("cannot write to {}", folder.display()))?;
+        let command = pyspark.server(&folder, CONNECT_CLASS, &conf, options.has_lake())?;
         say("starting Spark Connect");
         let mut spark = Self {
             server: Server::start("Spark", command, port, log, &settings.data_dir)?,
@@ -85,7 +74,7 @@ impl Spark {
             }),
         };
         spark.server.until_ready(stop, |server| {
-            Ok(String::from_utf8_lossy(&fs::read(&server.log)?).contains(STARTED))
+            Ok(String::from_utf8_lossy(&fs::read(&server.log)?).contains(CONNECT_STARTED))
         })?;
         say(&format!(
             "Spark Connect is ready at {} after {} s",
@@ -125,63 +114,42 @@ fn choose_ports(folder: &Path, options: &Options, ports: &mut Ports) -> Result<(
 
 const DEFAULT_PORT: u16 = 15_002;
 
-/// Removes the data of the last start, and writes the server's files. Returns the path of the log.
-fn prepare(folder: &Path, conf: &BTreeMap<String, String>) -> std::io::Result<PathBuf> {
+/// Removes the data of the last start. Returns the path of the empty log.
+fn prepare(folder: &Path) -> std::io::Result<PathBuf> {
     // The tables are in the folder of the metastore. The folders that are removed here are left from a catalog
     // in memory.
     for old in ["warehouse", "local", "artifacts", "metastore_db"] {
         remove(&folder.join(old))?;
     }
     fs::create_dir_all(folder.join("local"))?;
-    // The file may contain secrets, so only its owner may read it.
-    let mut options = fs::OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(folder.join("spark.conf"))?;
-    file.write_all(properties(conf).as_bytes())?;
     let log = folder.join("server.log");
     fs::File::create(&log)?;
     Ok(log)
 }
 
-/// The server's configuration. The user's settings override `defaults`, and `fixed` overrides the user's settings.
+/// The server's configuration. The user's settings override the defaults.
 fn conf(
     settings: &Settings,
     folder: &Path,
     port: u16,
     ui_port: u16,
     plugin: Option<&Path>,
-) -> BTreeMap<String, String> {
+) -> Conf {
     let cores = std::thread::available_parallelism()
         .map_or(MIN_CORES, usize::from)
         .max(MIN_CORES);
     let has_much_memory = machine::available_memory().is_some_and(|bytes| bytes >= MUCH_MEMORY);
-    let path = |name: &str| folder.join(name).display().to_string();
     let defaults = [
         ("spark.app.name", "libra dev".to_owned()),
         (
             "spark.driver.memory",
             if has_much_memory { "2g" } else { "1g" }.to_owned(),
         ),
-        ("spark.sql.warehouse.dir", path("warehouse")),
-        ("spark.local.dir", path("local")),
-        ("spark.ui.showConsoleProgress", "false".to_owned()),
         ("spark.executor.heartbeatInterval", "2s".to_owned()),
         ("spark.scheduler.mode", settings.scheduler_mode.to_owned()),
     ];
-    let local = || "127.0.0.1".to_owned();
-    let fixed = [
-        ("spark.driver.host", local()),
-        ("spark.driver.bindAddress", local()),
-        ("spark.connect.grpc.binding.address", local()),
-        ("spark.connect.grpc.binding.port", port.to_string()),
-        ("spark.ui.port", ui_port.to_string()),
-    ];
     let owned = |(key, value): (&str, String)| (key.to_owned(), value);
-    let mut conf: BTreeMap<_, _> = defaults.into_iter().map(owned).collect();
+    let mut conf: Conf = defaults.into_iter().map(owned).collect();
     conf.extend(settings.catalog.iter().cloned());
     conf.extend(settings.conf.iter().cloned());
     if !conf.contains_key("spark.master") {
@@ -190,53 +158,13 @@ fn conf(
         conf.entry("spark.default.parallelism".to_owned())
             .or_insert_with(|| cores.to_string());
     }
-    conf.extend(fixed.into_iter().map(owned));
-    if plugin.is_none() {
-        // Without the plug-in, nothing would refresh the file lists that sessions cache.
-        conf.entry("spark.sql.filesourceTableRelationCacheSize".to_owned())
-            .or_insert_with(|| "0".to_owned());
-    }
-    if let Some(jar) = plugin {
-        let mut append = |key: &str, separator: char, value: &str| {
-            let list = conf.entry(key.to_owned()).or_default();
-            if !list.is_empty() {
-                list.push(separator);
-            }
-            list.push_str(value);
-        };
-        append(
-            "spark.driver.extraClassPath",
-            ':',
-            &jar.display().to_string(),
-        );
-        append("spark.connect.grpc.interceptor.classes", ',', PLUGIN_CLASS);
-    }
-    conf
-}
-
-fn properties(conf: &BTreeMap<String, String>) -> String {
-    let lines = conf
-        .iter()
-        .map(|(key, value)| format!("{}={}\n", escaped(key), escaped(value)));
-    lines.collect()
-}
-
-fn escaped(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\\' | ' ' | '=' | ':' | '#' | '!' => out.extend(['\\', c]),
-            c => out.push(c),
-        }
-    }
-    out
+    server_conf(folder, port, ui_port, plugin, conf)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     fn with(conf: &[(&str, &str)]) -> Settings {
@@ -284,20 +212,11 @@ mod tests {
     }
 
     #[test]
-    fn properties_are_escaped() {
-        let conf = BTreeMap::from([("spark.a b".to_owned(), "C:\\x = 1\ny".to_owned())]);
-        assert_eq!(properties(&conf), "spark.a\\ b=C\\:\\\\x\\ \\=\\ 1\\ny\n");
-    }
-
-    #[test]
-    fn each_start_begins_with_an_empty_warehouse_and_a_private_conf() {
-        use std::os::unix::fs::PermissionsExt as _;
+    fn each_start_begins_with_an_empty_warehouse() {
         let folder = tempfile::TempDir::new().unwrap();
         let table = folder.path().join("warehouse/mydata");
         fs::create_dir_all(&table).unwrap();
-        prepare(folder.path(), &BTreeMap::new()).unwrap();
+        prepare(folder.path()).unwrap();
         assert!(!table.exists());
-        let conf = fs::metadata(folder.path().join("spark.conf")).unwrap();
-        assert_eq!(conf.permissions().mode() & 0o777, 0o600);
     }
 }

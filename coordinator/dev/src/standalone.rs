@@ -4,19 +4,17 @@ use std::fs;
 
 use anyhow::{Context as _, Result};
 
-use crate::install::{Pyspark, remove};
+use crate::install::remove;
 use crate::ports::{Ports, get};
+use crate::programs::{Pyspark, SUBMISSION_PORT_KEY};
 use crate::server::Server;
 use crate::settings::Settings;
 use crate::{Stop, drivers, machine, say};
 
-const MASTER: &str = "org.apache.spark.deploy.master.Master";
-const WORKER: &str = "org.apache.spark.deploy.worker.Worker";
 const MASTER_PORT: u16 = 7_077;
 const UI_PORT: u16 = 8_180;
 /// Port of the master's submission server, which starts the drivers of batches.
 const SUBMISSION_PORT: u16 = 6_066;
-const SUBMISSION_PORT_KEY: &str = "spark.master.rest.port";
 /// Cores that the worker offers: enough for a driver and two executors for each of six sessions, or for the servers
 /// of `--elastic`, a replacement and a batch. This may be more than the machine has, because these processes are
 /// mostly idle.
@@ -53,34 +51,13 @@ impl Standalone {
         let memory = machine::available_memory().unwrap_or_default() >> 20;
         let worker_port = ports.take(0, "Spark's worker");
         let url = format!("spark://127.0.0.1:{port}");
-        let daemon = |class: &str, port: u16, ui_port: u16| {
-            let mut command = pyspark.command("spark-class", &folder);
-            command
-                .args([class, "--host", "127.0.0.1", "--port", &port.to_string()])
-                .args(["--webui-port", &ui_port.to_string()]);
-            command
-        };
         let start = |name, command, port, log: &str| {
             Server::start(name, command, port, folder.join(log), &settings.data_dir)
         };
         say("starting a Standalone cluster of Spark");
-        let mut master = daemon(MASTER, port, ui_port);
-        master.env(
-            "SPARK_MASTER_OPTS",
-            format!("-D{SUBMISSION_PORT_KEY}={submission_port}"),
-        );
+        let master = pyspark.master(&folder, port, ui_port, submission_port);
         let mut master = start("Spark's master", master, port, "master.log")?;
-        let mut worker = daemon(WORKER, worker_port, 0);
-        worker
-            .args([
-                "--cores",
-                &CORES.to_string(),
-                "--memory",
-                &format!("{memory}m"),
-            ])
-            .arg("--work-dir")
-            .arg(folder.join("work"))
-            .arg(&url);
+        let worker = pyspark.worker(&folder, worker_port, &url, CORES, memory);
         let mut worker = start("Spark's worker", worker, worker_port, "worker.log")?;
         worker.until_ready(stop, |_| master.check().map(|()| has_worker(ui_port)))?;
         let mut variables = drivers::variables(pyspark, settings, driver_conf(submission_port));

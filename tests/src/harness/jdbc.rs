@@ -45,7 +45,7 @@ impl HiveDriver {
     /// As [`Self::class_path`].
     pub fn java(self, source: &str) -> Result<Command> {
         let mut command = Command::new("java");
-        command.args(["-XX:+UseSerialGC", "-cp", &self.class_path()?]);
+        command.args(["-cp", &self.class_path()?]);
         command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(source));
         Ok(command)
     }

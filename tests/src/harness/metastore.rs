@@ -2,21 +2,19 @@
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
+use libra_dev::programs::catalog_conf;
 use tempfile::TempDir;
 
 use super::cluster::ClusterBuilder;
 use super::ports::free_port;
 use super::process::GroupProcess;
-use super::spark::built_plugin;
-use super::spark::{JAVA_OPTIONS, SparkBuilder};
+use super::spark::{SparkBuilder, build_plugin, built_plugin, spark_in};
 use super::variables::required;
 use super::wait::until;
 
-const CLASS: &str = "org.apache.hadoop.hive.metastore.HiveMetaStore";
 /// 10 s on an idle machine with two cores.
 const READY_WITHIN: Duration = Duration::from_secs(120);
 
@@ -28,7 +26,7 @@ pub struct Metastore {
     home: PathBuf,
     /// Empty for a local folder.
     warehouse: String,
-    class_path: String,
+    class_path: PathBuf,
     settings: Vec<(String, String)>,
     dir: TempDir,
 }
@@ -48,14 +46,16 @@ impl Metastore {
         class_path: &str,
         settings: Vec<(String, String)>,
     ) -> Result<Self> {
+        let dir = tempfile::tempdir()?;
+        let class_path = format!("{}:{class_path}", build_plugin(dir.path())?.display());
         let mut metastore = Self {
             process: None,
             port: free_port()?,
             home: required("SPARK_HOME")?.into(),
             warehouse: warehouse.to_owned(),
-            class_path: class_path.to_owned(),
+            class_path: class_path.trim_end_matches(':').into(),
             settings,
-            dir: tempfile::tempdir()?,
+            dir,
         };
         metastore.restart().await?;
         Ok(metastore)
@@ -78,28 +78,8 @@ impl Metastore {
     /// If it does not answer within two minutes.
     pub async fn restart(&mut self) -> Result<()> {
         self.kill()?;
-        let database = self.dir.path().join("metastore_db");
-        let mut command = Command::new(self.home.join("bin/spark-class"));
-        command
-            .args([CLASS, "-p", &self.port.to_string()])
-            .current_dir(self.dir.path())
-            .env("SPARK_HOME", &self.home)
-            .env("SPARK_DIST_CLASSPATH", &self.class_path)
-            .env("JAVA_TOOL_OPTIONS", JAVA_OPTIONS);
-        let url = format!(
-            "jdbc:derby:;databaseName={};create=true",
-            database.display()
-        );
-        for (key, value) in [
-            ("javax.jdo.option.ConnectionURL", url.as_str()),
-            ("datanucleus.schema.autoCreateAll", "true"),
-            ("datanucleus.connectionPoolingType", "HikariCP"),
-            ("hive.metastore.schema.verification", "false"),
-            ("hive.metastore.warehouse.dir", &self.warehouse()),
-            ("hive.async.log.enabled", "false"),
-        ] {
-            command.arg("--hiveconf").arg(format!("{key}={value}"));
-        }
+        let (spark, jars) = (spark_in(&self.home), Some(self.class_path.as_path()));
+        let mut command = spark.metastore(self.dir.path(), self.port, &self.warehouse(), jars);
         for (key, value) in &self.settings {
             command.arg("--hiveconf").arg(format!("{key}={value}"));
         }
@@ -130,12 +110,10 @@ impl Metastore {
     /// A Spark server with Libra's plug-in that has its tables here.
     #[must_use]
     pub fn spark(&self, builder: SparkBuilder) -> SparkBuilder {
-        builder
+        catalog_conf(self.uri(), self.warehouse())
+            .iter()
+            .fold(builder, |spark, (key, value)| spark.conf(key, value))
             .with_plugin()
-            .conf("spark.sql.catalogImplementation", "hive")
-            .conf("spark.hadoop.hive.metastore.uris", &self.uri())
-            .conf("spark.sql.warehouse.dir", &self.warehouse())
-            .conf("spark.libra.allWritersUsePlugin", "true")
             // Spark's default. Other test servers do not keep the files of tables.
             .conf("spark.sql.filesourceTableRelationCacheSize", "1000")
     }

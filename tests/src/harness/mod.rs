@@ -2,7 +2,7 @@
 //! process group, and a typed client of the REST API.
 //!
 //! - [`SparkServer`] is a Spark server of one test, which may kill it. [`SharedSpark`] is the
-//!   server that `tests/run` starts for all tests.
+//!   server that `libra-chaos spark` starts for all tests.
 //! - [`Metastore`] is a catalog that several Spark servers share. [`Lake`] adds an object store and table formats.
 //! - [`Standalone`] is a Spark Standalone cluster, for servers that Libra launches. [`Yarn`] is a
 //!   Hadoop cluster.

@@ -4,13 +4,17 @@
 //! **Invariant:** servers listen on 127.0.0.1 only, and the shared one is never stopped or
 //! reconfigured by a test.
 
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use libra_dev::programs::{CONNECT_CLASS, CONNECT_STARTED, Conf, Pyspark, server_conf};
 use tempfile::TempDir;
 
+use super::api::{State, Submit};
+use super::libra::{Libra, ProcessOptions};
 use super::ports::free_port;
 use super::process::GroupProcess;
 use super::pyspark::python;
@@ -18,14 +22,8 @@ use super::spark_rest::SparkRest;
 use super::variables::required;
 use super::wait::until_some;
 
-/// Options for short-lived servers: they halve the processor time of a start.
-pub(super) const JAVA_OPTIONS: &str =
-    "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseSerialGC";
-const MAIN_CLASS: &str = "org.apache.spark.sql.connect.service.SparkConnectServer";
 const THRIFT_CLASS: &str = "org.apache.spark.sql.hive.thriftserver.HiveThriftServer2";
 const THRIFT_READY: &str = "Starting ThriftBinaryCLIService on port";
-const INTERCEPTORS: &str = "spark.connect.grpc.interceptor.classes";
-const READY: &str = "Spark Connect server started at";
 const UI_AT: &str = "Successfully started service 'SparkUI' on port ";
 /// 11 s on an idle machine with two cores, more than a minute on a loaded one.
 const READY_WITHIN: Duration = Duration::from_secs(180);
@@ -50,18 +48,41 @@ impl SharedSpark {
         let rest = SparkRest::new(&required("LIBRA_TEST_SPARK_UI")?)?;
         Ok(Self { address, rest })
     }
+
+    /// Starts the server, prints its variables for a shell, and keeps it until standard input closes.
+    pub(crate) async fn serve() -> Result<()> {
+        // It sleeps more than it computes, so it has more cores than the machine.
+        let spark = SparkServer::builder()
+            .cores(16)
+            .with_plugin()
+            .runs_python()
+            .conf("spark.driver.memory", "4g")
+            .conf("spark.sql.maxPlanStringLength", "20000")
+            // The plug-in must ignore this pool.
+            .conf("spark.scheduler.pool", "of-nobody");
+        let spark = spark.start().await?;
+        spark.warm_up().await?;
+        let (address, ui) = (spark.address(), spark.ui_url());
+        writeln!(
+            io::stdout(),
+            "export LIBRA_TEST_SPARK={address} LIBRA_TEST_SPARK_UI={ui}"
+        )?;
+        tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await??;
+        Ok(())
+    }
 }
 
 /// Options of a separate Spark server.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SparkBuilder {
-    master: String,
-    confs: Vec<(String, String)>,
+    conf: Conf,
     class_path: Vec<PathBuf>,
     java_home: Option<PathBuf>,
     token: Option<String>,
     runs_python: bool,
     has_plugin: bool,
+    /// `None` = the plug-in of the source tree.
+    plugin_jar: Option<PathBuf>,
     is_thrift_server: bool,
 }
 
@@ -75,15 +96,14 @@ impl SparkBuilder {
 
     /// Sets the master, such as that of a [`super::Standalone`].
     #[must_use]
-    pub fn master(mut self, master: &str) -> Self {
-        master.clone_into(&mut self.master);
-        self
+    pub fn master(self, master: &str) -> Self {
+        self.conf("spark.master", master)
     }
 
-    /// Adds one `--conf`.
+    /// Sets one of Spark's settings.
     #[must_use]
     pub fn conf(mut self, key: &str, value: &str) -> Self {
-        self.confs.push((key.to_owned(), value.to_owned()));
+        self.conf.insert(key.to_owned(), value.to_owned());
         self
     }
 
@@ -104,7 +124,6 @@ impl SparkBuilder {
         self.master("local-cluster[2,2,1024]")
             .conf("spark.cores.max", "3")
             .conf("spark.default.parallelism", "2")
-            .conf("spark.executor.extraJavaOptions", JAVA_OPTIONS)
             .conf("spark.scheduler.minRegisteredResourcesRatio", "1")
             .conf("spark.scheduler.maxRegisteredResourcesWaitingTime", "150s")
     }
@@ -147,10 +166,9 @@ impl SparkBuilder {
 
     /// Installs this jar in place of the plug-in of the source tree.
     #[must_use]
-    pub fn with_plugin_jar(self, jar: &Path) -> Self {
-        self.without_plugin()
-            .class_path(jar)
-            .conf(INTERCEPTORS, "org.libra.spark.LibraInterceptor")
+    pub fn with_plugin_jar(mut self, jar: &Path) -> Self {
+        self.plugin_jar = Some(jar.to_owned());
+        self.with_plugin()
     }
 
     /// Leaves Libra's plug-in out again.
@@ -181,29 +199,43 @@ impl SparkBuilder {
     /// As [`Self::start`].
     pub async fn start_in(mut self, home: PathBuf) -> Result<SparkServer> {
         let dir = tempfile::tempdir()?;
-        if self.has_plugin {
-            self = self.with_plugin_jar(&build_plugin(dir.path())?);
+        if self.has_plugin && self.plugin_jar.is_none() {
+            self.plugin_jar = Some(build_plugin(dir.path())?);
         }
-        if self.master.is_empty() {
-            let has_plugin = self.confs.iter().any(|(key, _)| key == INTERCEPTORS);
-            self.confs
-                .insert(0, ("spark.default.parallelism".to_owned(), "2".to_owned()));
-            self = self.cores(2 + u32::from(has_plugin));
+        if !self.conf.contains_key("spark.master") {
+            let parallelism = self.conf.entry("spark.default.parallelism".to_owned());
+            parallelism.or_insert_with(|| "2".to_owned());
+            let cores = 2 + u32::from(self.has_plugin);
+            self = self.cores(cores);
         }
         if !self.class_path.is_empty() {
             let entries = std::env::join_paths(&self.class_path)?;
             self = self.conf("spark.driver.extraClassPath", &entries.to_string_lossy());
         }
+        let mut pyspark = spark_in(home);
+        pyspark.java_home = self.java_home.take();
+        if self.runs_python {
+            pyspark.python = python()?;
+        }
         let mut server = SparkServer {
             process: None,
             grpc: free_port()?,
             ui: free_port()?,
-            home,
+            pyspark,
             builder: self,
             dir,
         };
         server.restart().await?;
         Ok(server)
+    }
+}
+
+/// The Spark in the folder `home`, with the Python and the Java of the environment.
+pub(super) fn spark_in(home: impl Into<PathBuf>) -> Pyspark {
+    Pyspark {
+        python: "python3".into(),
+        home: home.into(),
+        java_home: None,
     }
 }
 
@@ -233,7 +265,7 @@ pub struct SparkServer {
     process: Option<GroupProcess>,
     grpc: u16,
     ui: u16,
-    home: PathBuf,
+    pyspark: Pyspark,
     builder: SparkBuilder,
     dir: TempDir,
 }
@@ -242,16 +274,9 @@ impl SparkServer {
     /// A server with two cores and 1 GB. With the plug-in it has a third task slot for the reserve, as in `libra dev`.
     #[must_use]
     pub fn builder() -> SparkBuilder {
-        SparkBuilder {
-            master: String::new(),
-            confs: Vec::new(),
-            class_path: Vec::new(),
-            java_home: None,
-            token: None,
-            runs_python: false,
-            has_plugin: false,
-            is_thrift_server: false,
-        }
+        SparkBuilder::default()
+            .conf("spark.scheduler.mode", "FAIR")
+            .conf("spark.sql.filesourceTableRelationCacheSize", "0")
     }
 
     /// Its address, which stays the same after a restart.
@@ -277,7 +302,27 @@ impl SparkServer {
     /// # Errors
     /// If no HTTP client can be made.
     pub fn rest(&self) -> Result<SparkRest> {
-        SparkRest::new(&format!("http://127.0.0.1:{}", self.ui))
+        SparkRest::new(&self.ui_url())
+    }
+
+    fn ui_url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.ui)
+    }
+
+    /// Gets the first answers of server and UI, which take many seconds.
+    async fn warm_up(&self) -> Result<()> {
+        let quiet = ProcessOptions {
+            quiet: true,
+            ..ProcessOptions::default()
+        };
+        let node = Libra::on(&self.address()).process_options(quiet);
+        let (node, query) = (
+            node.start().await?,
+            Submit::sql("SELECT count(*) FROM range(9)"),
+        );
+        let ended = node.api.run("default", &query, READY_WITHIN).await?;
+        ensure!(ended.state == State::Succeeded, "{ended:?}");
+        self.rest()?.all_executions().await.map(drop)
     }
 
     /// Kills it with SIGKILL and waits until it is gone.
@@ -331,55 +376,22 @@ impl SparkServer {
     }
 
     fn command(&self) -> Result<Command> {
-        let dir = self.dir.path();
-        let mut command = Command::new(self.home.join("bin").join("spark-submit"));
+        let (dir, options) = (self.dir.path(), &self.builder);
+        let plugin = options.plugin_jar.as_deref().filter(|_| options.has_plugin);
+        let conf = server_conf(dir, self.grpc, self.ui, plugin, options.conf.clone());
+        let class = if options.is_thrift_server {
+            THRIFT_CLASS
+        } else {
+            CONNECT_CLASS
+        };
+        let mut command = self.pyspark.server(dir, class, &conf, false)?;
         command
-            .current_dir(dir)
-            .env("SPARK_HOME", &self.home)
             // The workers of `local-cluster` cannot find it out.
             .env("SPARK_SCALA_VERSION", "2.13")
-            .env("SPARK_LOCAL_IP", "127.0.0.1")
-            .args(["--master", &self.builder.master]);
-        if let Some(home) = &self.builder.java_home {
-            command.env("JAVA_HOME", home);
-        }
-        if let Some(token) = &self.builder.token {
+            .env("HIVE_SERVER2_THRIFT_BIND_HOST", "127.0.0.1")
+            .env("HIVE_SERVER2_THRIFT_PORT", self.grpc.to_string());
+        if let Some(token) = &options.token {
             command.env("SPARK_CONNECT_AUTHENTICATE_TOKEN", token);
-        }
-        if self.builder.runs_python {
-            command.env("PYSPARK_PYTHON", python()?);
-        }
-        let own = [
-            ("spark.driver.memory", "1g".to_owned()),
-            ("spark.driver.extraJavaOptions", JAVA_OPTIONS.to_owned()),
-            ("spark.driver.host", "127.0.0.1".to_owned()),
-            ("spark.driver.bindAddress", "127.0.0.1".to_owned()),
-            ("spark.connect.grpc.binding.address", "127.0.0.1".to_owned()),
-            ("spark.connect.grpc.binding.port", self.grpc.to_string()),
-            ("spark.ui.port", self.ui.to_string()),
-            ("spark.scheduler.mode", "FAIR".to_owned()),
-            ("spark.sql.filesourceTableRelationCacheSize", "0".to_owned()),
-            ("spark.local.dir", dir.join("local").display().to_string()),
-            (
-                "spark.sql.warehouse.dir",
-                dir.join("warehouse").display().to_string(),
-            ),
-        ];
-        let given = self
-            .builder
-            .confs
-            .iter()
-            .map(|(k, v)| (k.as_str(), v.clone()));
-        for (key, value) in own.into_iter().chain(given) {
-            command.args(["--conf", &format!("{key}={value}")]);
-        }
-        if self.builder.is_thrift_server {
-            command
-                .env("HIVE_SERVER2_THRIFT_BIND_HOST", "127.0.0.1")
-                .env("HIVE_SERVER2_THRIFT_PORT", self.grpc.to_string())
-                .args(["--class", THRIFT_CLASS, "spark-internal"]);
-        } else {
-            command.args(["--class", MAIN_CLASS, "spark-internal"]);
         }
         Ok(command)
     }
@@ -390,5 +402,5 @@ fn check_ready(process: &mut GroupProcess) -> Result<Option<()>> {
         bail!("Spark ended with {status}");
     }
     let printed = process.printed()?;
-    Ok((printed.contains(READY) || printed.contains(THRIFT_READY)).then_some(()))
+    Ok((printed.contains(CONNECT_STARTED) || printed.contains(THRIFT_READY)).then_some(()))
 }

@@ -12,10 +12,12 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::marker::Marker;
-use super::wait::until;
+use super::wait::{sleep_for, until};
 
 /// Maximum delay of Spark's record.
 const RECORDED_WITHIN: Duration = Duration::from_secs(30);
+/// Pause between two reads of all executions. Each read costs Spark much processor time.
+const POLL_PAUSE: Duration = Duration::from_millis(200);
 
 /// One SQL execution in Spark's own list.
 #[derive(Debug, Clone, Deserialize)]
@@ -154,9 +156,23 @@ impl SparkRest {
     /// # Errors
     /// If that takes longer than `limit`.
     pub async fn until_running(&self, marker: Marker, limit: Duration) -> Result<()> {
-        until("Spark to run the statement", limit, || async {
+        self.until_running_is(true, marker, limit).await
+    }
+
+    /// Waits until Spark no longer runs the statement with this marker.
+    ///
+    /// # Errors
+    /// If that takes longer than `limit`.
+    pub async fn until_stopped(&self, marker: Marker, limit: Duration) -> Result<()> {
+        self.until_running_is(false, marker, limit).await
+    }
+
+    async fn until_running_is(&self, wanted: bool, marker: Marker, limit: Duration) -> Result<()> {
+        let verb = if wanted { "run" } else { "stop" };
+        until(&format!("Spark to {verb} {marker}"), limit, || async {
+            sleep_for(POLL_PAUSE).await;
             let all = self.executions_of(marker).await?;
-            Ok(all.iter().any(|execution| execution.status == "RUNNING"))
+            Ok(all.iter().any(|it| it.status == "RUNNING") == wanted)
         })
         .await
     }

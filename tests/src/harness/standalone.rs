@@ -3,13 +3,14 @@
 //! **Invariant:** both listen on 127.0.0.1 only. Drivers and executors belong to the worker's
 //! process group and end with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use libra_dev::programs::SUBMISSION_PORT_KEY;
 use rustix::process::{Pid, kill_process};
 use serde::Deserialize;
 use serde_json::json;
@@ -20,19 +21,12 @@ use super::lake::Lake;
 use super::libra::{LibraBuilder, ProcessOptions};
 use super::ports::free_port;
 use super::process::{GroupProcess, Signal};
-use super::spark::JAVA_OPTIONS;
-use super::spark::built_plugin;
+use super::spark::{built_plugin, spark_in};
 use super::variables::required;
 use super::wait::until;
 
 /// Environment variable that makes Spark's processes listen on 127.0.0.1 only.
 const LOOPBACK: [&str; 2] = ["SPARK_LOCAL_IP", "127.0.0.1"];
-/// Setting with the port of the master's submission server, which starts drivers.
-const SUBMISSION_PORT: &str = "spark.master.rest.port";
-/// Environment variable with options for each JVM.
-const JVM_OPTIONS: &str = "JAVA_TOOL_OPTIONS";
-/// A file with more options for each JVM. Its content can change while the worker runs.
-const OPTIONS_FILE: &str = "options";
 const READY_WITHIN: Duration = Duration::from_secs(120);
 
 /// An application as the master shows it.
@@ -94,8 +88,6 @@ pub struct Standalone {
     _master: GroupProcess,
     home: PathBuf,
     _dir: TempDir,
-    /// The folder with the lists and the archive of the JVMs' classes.
-    classes: Option<TempDir>,
     /// Spark's settings for the servers that coordinators launch here.
     conf: BTreeMap<String, String>,
 }
@@ -107,58 +99,7 @@ impl Standalone {
     /// # Errors
     /// If `SPARK_HOME` is not set, or the worker does not register with the master in time.
     pub async fn start(cores: u32, memory: u32) -> Result<Self> {
-        Self::start_with(Some((cores, memory)), None).await
-    }
-
-    /// Like [`Standalone::start`], for runs with hundreds of drivers. The JVMs of the worker list the classes that they
-    /// load, until [`Standalone::share_classes`] is called.
-    ///
-    /// # Errors
-    /// As [`Standalone::start`].
-    pub async fn start_for_many_drivers(cores: u32, memory: u32) -> Result<Self> {
-        let classes = tempfile::tempdir()?;
-        let lists = classes.path().join("%p.list");
-        let option = format!("-XX:DumpLoadedClassList={}", lists.display());
-        fs::write(classes.path().join(OPTIONS_FILE), option)?;
-        Self::start_with(Some((cores, memory)), Some(classes)).await
-    }
-
-    /// Makes an archive of the classes that the JVMs have loaded so far. Later JVMs share the archive, and so need much
-    /// less processor time.
-    ///
-    /// # Errors
-    /// If the cluster was not started with [`Standalone::start_for_many_drivers`], or Java makes no archive.
-    pub fn share_classes(&self) -> Result<()> {
-        let folder = self.classes.as_ref().context("no lists of classes")?.path();
-        let mut lines = BTreeSet::new();
-        for file in fs::read_dir(folder)? {
-            let path = file?.path();
-            if path.extension().is_some_and(|it| it == "list") {
-                let list = fs::read_to_string(path)?;
-                // The last line of a JVM that still runs may be incomplete.
-                let whole = list.rsplit_once('\n').unwrap_or_default().0;
-                let classes = whole.lines().filter(|it| !it.contains(" source: "));
-                lines.extend(classes.filter_map(|it| it.split(" id: ").next().map(str::to_owned)));
-            }
-        }
-        // Lines that begin with `@` describe lambdas. They must come after their classes.
-        let (lambdas, classes): (Vec<_>, Vec<_>) =
-            lines.into_iter().partition(|it| it.starts_with('@'));
-        let (list, archive) = (folder.join("all"), folder.join("classes.jsa"));
-        fs::write(&list, [classes, lambdas].concat().join("\n"))?;
-        let shared = format!("-XX:SharedArchiveFile={}", archive.display());
-        let dump = format!(
-            "-Xshare:dump -XX:SharedClassListFile={} {shared}",
-            list.display()
-        );
-        // The archive holds only for the class path that Spark's scripts make.
-        let mut command = Command::new(self.home.join("bin/spark-submit"));
-        let created = command
-            .arg("--version")
-            .env("SPARK_SUBMIT_OPTS", dump)
-            .output()?;
-        ensure!(archive.exists(), "no class archive: {created:?}");
-        Ok(fs::write(folder.join(OPTIONS_FILE), shared)?)
+        Self::start_with(Some((cores, memory))).await
     }
 
     /// Starts a master without workers: it accepts drivers, but they never run.
@@ -166,49 +107,20 @@ impl Standalone {
     /// # Errors
     /// As [`Standalone::start`].
     pub async fn without_workers() -> Result<Self> {
-        Self::start_with(None, None).await
+        Self::start_with(None).await
     }
 
-    async fn start_with(worker: Option<(u32, u32)>, classes: Option<TempDir>) -> Result<Self> {
+    async fn start_with(worker: Option<(u32, u32)>) -> Result<Self> {
         let home = PathBuf::from(required("SPARK_HOME")?);
         let dir = tempfile::tempdir()?;
         let (master, web, submissions) = (free_port()?, free_port()?, free_port()?);
-        let start = |name: &str, arguments: &[String]| {
-            let mut command = Command::new(home.join("bin/spark-class"));
-            command
-                .current_dir(dir.path())
-                .env("SPARK_HOME", &home)
-                .env("SPARK_LOCAL_IP", "127.0.0.1")
-                .env("SPARK_DAEMON_JAVA_OPTS", JAVA_OPTIONS)
-                .env(
-                    "SPARK_MASTER_OPTS",
-                    format!("-D{SUBMISSION_PORT}={submissions}"),
-                )
-                .args(arguments);
-            if let Some(folder) = &classes {
-                let file = folder.path().join(OPTIONS_FILE);
-                let options = format!("{JAVA_OPTIONS} -XX:VMOptionsFile={}", file.display());
-                command.env(JVM_OPTIONS, options);
-            }
-            GroupProcess::start(name, command, &dir.path().join(format!("{name}.log")))
-        };
-        let words = |text: String| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        let own_master = start(
-            "master",
-            &words(format!(
-                "org.apache.spark.deploy.master.Master --host 127.0.0.1 --port {master} --webui-port {web}"
-            )),
-        )?;
-        let work = dir.path().join("work");
-        let start_worker = |(cores, memory)| {
-            start(
-                "worker",
-                &words(format!(
-                    "org.apache.spark.deploy.worker.Worker --host 127.0.0.1 --webui-port 0 --cores {cores} \
-                     --memory {memory}g --work-dir {} spark://127.0.0.1:{master}",
-                    work.display()
-                )),
-            )
+        let (spark, folder) = (spark_in(&home), dir.path());
+        let command = spark.master(folder, master, web, submissions);
+        let own_master = GroupProcess::start("master", command, &folder.join("master.log"))?;
+        let start_worker = |(cores, memory): (u32, u32)| {
+            let url = format!("spark://127.0.0.1:{master}");
+            let command = spark.worker(folder, 0, &url, cores, u64::from(memory) << 10);
+            GroupProcess::start("worker", command, &folder.join("worker.log"))
         };
         let worker = worker.map(start_worker).transpose()?;
         let workers = u32::from(worker.is_some());
@@ -220,7 +132,6 @@ impl Standalone {
             _master: own_master,
             home,
             _dir: dir,
-            classes,
             conf: Self::conf()
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .into(),
@@ -259,13 +170,11 @@ impl Standalone {
 
     /// Configuration of launched servers: two executors, little memory.
     #[must_use]
-    pub fn conf() -> [(&'static str, &'static str); 5] {
+    pub fn conf() -> [(&'static str, &'static str); 3] {
         [
             ("spark.executor.instances", "2"),
             ("spark.executor.memory", "512m"),
             ("spark.driver.memory", "640m"),
-            ("spark.driver.extraJavaOptions", JAVA_OPTIONS),
-            ("spark.executor.extraJavaOptions", JAVA_OPTIONS),
         ]
     }
 
@@ -285,7 +194,7 @@ impl Standalone {
     /// Settings of coordinators that launch a server here for each session.
     fn settings(&self) -> Vec<(&'static str, String)> {
         let mut conf = json!(self.conf);
-        conf[SUBMISSION_PORT] = self.submissions.to_string().into();
+        conf[SUBMISSION_PORT_KEY] = self.submissions.to_string().into();
         conf["spark.master.ui.port"] = self.web.to_string().into();
         let mut settings = vec![
             ("libra.session.mode", "ISOLATED".to_owned()),

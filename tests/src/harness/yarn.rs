@@ -15,7 +15,7 @@ use super::cluster::ClusterBuilder;
 use super::libra::ProcessOptions;
 use super::ports::free_port;
 use super::process::GroupProcess;
-use super::spark::{JAVA_OPTIONS, built_plugin};
+use super::spark::built_plugin;
 use super::standalone::Standalone;
 use super::variables::required;
 use super::wait::until;
@@ -158,9 +158,7 @@ impl Yarn {
         let (conf, jars) = (self.settings_folder(), required("LIBRA_TEST_HADOOP")?);
         let class_path = format!("{}:{}/jars/*:{jars}", conf.display(), self.spark_home);
         let mut command = Command::new("java");
-        command
-            .args(JAVA_OPTIONS.split(' '))
-            .args(["-cp", &class_path, class]);
+        command.args(["-cp", &class_path, class]);
         command
             .current_dir(self.folder.path())
             .env("JAVA_HOME", java_home()?);
@@ -216,7 +214,6 @@ impl Yarn {
             "spark.yarn.stagingDir": format!("hdfs://127.0.0.1:{}/staging", self.hdfs),
             // Otherwise each batch would upload all jars of Spark.
             "spark.yarn.jars": format!("local:{}/jars/*", self.spark_home),
-            "spark.yarn.am.extraJavaOptions": JAVA_OPTIONS,
             "spark.yarn.appMasterEnv.SPARK_LOCAL_IP": "127.0.0.1",
             "spark.executorEnv.SPARK_LOCAL_IP": "127.0.0.1",
         });

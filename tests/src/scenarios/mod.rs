@@ -122,6 +122,11 @@ const fn entry<S: Scenario>(name: &'static str) -> Entry {
 enum Tool {
     /// Checks a history file of the scenario `cluster` again.
     Check { history: PathBuf },
+    Check {
+        history: PathBuf,
+    },
+    /// Runs the Spark server that tests share, until standard input closes. Prints its variables when it is ready.
+    Spark,
     /// Holds the packets of a queue. The scenario `cluster` starts it.
     #[command(hide = true)]
     Delay(Delay),
@@ -191,6 +196,7 @@ pub async fn main() -> Result<ExitCode> {
             writeln!(io::stdout(), "{row}\nverdict: {}", row.verdict)?;
             return Ok(row.verdict.exit_code().into());
         }
+        Tool::Spark => crate::harness::SharedSpark::serve().await?,
         Tool::Delay(delay) => delay.run().await?,
     }
     Ok(ExitCode::SUCCESS)

@@ -63,11 +63,10 @@ impl Scenario for Batches {
         let with_context = self.with_context.unwrap_or(options.pick(2, 50));
         let began = Instant::now();
         let program = Arc::new(Program::compile()?);
-        let spark = Standalone::start_for_many_drivers(4, self.running).await?;
+        let spark = Standalone::start(4, self.running).await?;
         let builder = Cluster::on(NOWHERE).isolated(1);
         let builder = builder.set("libra.batches.max-running", self.running);
         let mut cluster = spark.configure_cluster(builder).start().await?;
-        share_classes(cluster.any()?, &spark).await?;
         let mut clients = JoinSet::new();
         let killed = Arc::new(AtomicUsize::new(0));
         for number in 0..CLIENTS {
@@ -143,17 +142,6 @@ impl Scenario for Batches {
         report.require("kills: driver", 1);
         Ok(())
     }
-}
-
-/// Runs a batch of each kind, so that the JVMs of all later batches can share their classes.
-async fn share_classes(api: &Api, spark: &Standalone) -> Result<()> {
-    let program = Program::compile()?;
-    let plain = submit(api, &program.batch("plain", 1, 0)).await?;
-    let with_context = submit(api, &program.batch_with_context("context", 1, 0)).await?;
-    for batch in [plain, with_context] {
-        ended(api, &batch.batch_id, TIME_LIMIT).await?;
-    }
-    spark.share_classes()
 }
 
 /// Whether some batches have not ended. Also true if no coordinator answers.

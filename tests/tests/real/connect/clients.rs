@@ -75,8 +75,6 @@ pub(crate) fn java() -> Result<Command> {
 pub(crate) fn java_with(jars: &OsStr) -> Command {
     let mut command = Command::new("java");
     command
-        // These options start Java faster. The program runs only for seconds.
-        .args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
         .arg("--add-opens=java.base/java.nio=ALL-UNNAMED")
         .arg("--add-opens=java.base/sun.util.calendar=ALL-UNNAMED")
         .arg("-cp")
