@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::marker::Marker;
-use super::wait::{sleep_for, until};
+use super::wait::{sleep_for, until, until_some};
 
 /// Maximum delay of Spark's record.
 const RECORDED_WITHIN: Duration = Duration::from_secs(30);
@@ -97,13 +97,13 @@ impl SparkRest {
 
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         let url = format!("{}{path}", self.base);
-        let send = || self.http.get(&url).timeout(Duration::from_secs(30)).send();
-        let mut response = send().await?;
-        // Spark returns 404 if it drops a record while it lists them. Retry once.
-        if response.status() == StatusCode::NOT_FOUND {
-            response = send().await?;
-        }
-        let response = response.error_for_status()?;
+        // Spark answers 404 if it evicts a record while it lists them. Once a shared server has a thousand executions, each
+        // new one of any test can cause that.
+        let response = until_some(&url, RECORDED_WITHIN, || async {
+            let response = self.http.get(&url).send().await?;
+            Ok((response.status() != StatusCode::NOT_FOUND).then_some(response))
+        });
+        let response = response.await?.error_for_status()?;
         response
             .json()
             .await
