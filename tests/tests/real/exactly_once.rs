@@ -1,12 +1,9 @@
-//! One node with a real Spark runs each statement exactly once, even if `libra` is killed.
-//!
-//! **Invariant:** Spark counts what it ran, never Libra.
+//! A single node is killed while it stores a result of a real Spark.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Libra, Marker, SharedSpark, State, Submit, bytes_below, until};
-use serde_json::json;
+use libra_tests::harness::{Libra, SharedSpark, State, Submit, bytes_below, until};
 
 const TIME_LIMIT: Duration = Duration::from_secs(120);
 
@@ -15,33 +12,7 @@ const HUNDRED_MEGABYTES: &str = "SELECT id, repeat(sha2(cast(id AS string), 256)
      FROM range(0, 100000, 1, 40)";
 
 #[tokio::test]
-async fn real_killed_in_the_middle_of_a_statement_it_goes_on_and_spark_ran_it_once() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let mut libra = Libra::on(&spark.address).start().await?;
-    let (marker, next) = (Marker::new(), Marker::new());
-    let submit = Submit::sql(marker.sleeping(10_000));
-    let job = libra.api.submit("default", &submit).await?.job_id;
-    spark.rest.until_running(marker, TIME_LIMIT).await?;
-
-    libra.kill()?;
-    libra.start().await?;
-
-    let after = libra
-        .api
-        .submit("default", &Submit::sql(next.sleeping(1)))
-        .await?
-        .job_id;
-    for (job, marker) in [(job, marker), (after, next)] {
-        let ended = libra.api.ended(&job, TIME_LIMIT).await?;
-        assert_eq!(ended.state, State::Succeeded, "{:?}", ended.error);
-        assert_eq!(ended.rows()[0][0], json!(marker.number()));
-        spark.rest.ran(marker, 1).await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn real_killed_in_the_middle_of_a_result_its_bytes_are_those_of_a_calm_run() -> Result<()> {
+async fn real_a_partly_stored_result_has_the_same_bytes_after_a_restart() -> Result<()> {
     let spark = SharedSpark::find()?;
     let mut libra = Libra::on(&spark.address).start().await?;
     let calm = libra

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use libra_tests::harness::{Api, Libra, Marker, SharedSpark, SparkServer, State, Submit, until};
-use libra_tests::scene::repeats;
+use libra_tests::scene::{repeats, succeeded};
 use reqwest::Method;
 use serde_json::json;
 
@@ -56,19 +56,11 @@ async fn real_each_statement_runs_in_its_own_pool_whatever_the_session_sets() ->
     let api = &libra.api;
     check_setters_are_refused(api).await?;
     let markers = POOLS.map(|_| Marker::new());
-    let sent = POOLS.iter().zip(markers).map(|(pool, marker)| {
+    try_join_all(POOLS.iter().zip(markers).map(|(pool, marker)| async move {
         let submit = Submit::sql(marker.sleeping(SLEEP_MS)).pool(*pool);
-        async move { api.try_submit("default", &submit, 0).await }
-    });
-    let mut jobs = Vec::new();
-    for reply in try_join_all(sent).await? {
-        let statement: libra_tests::harness::Statement = reply.json(&[202])?;
-        jobs.push(statement.job_id);
-    }
-    for job in &jobs {
-        let ended = api.ended(job, TIME_LIMIT).await?;
-        assert_eq!(ended.state, State::Succeeded, "{:?}", ended.error);
-    }
+        succeeded(&api.run("default", &submit, TIME_LIMIT).await?)
+    }))
+    .await?;
     for (pool, marker) in POOLS.iter().zip(markers) {
         rest.ran(marker, 1).await?;
         until("Spark's record of its stages", TIME_LIMIT, || async {

@@ -36,11 +36,18 @@ async fn explain(api: &Api, user: &str, query: String, rows: u64) -> Result<Prof
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_a_join_with_one_frequent_value_is_explained() -> Result<()> {
+async fn long_real_a_join_with_one_frequent_value_is_explained() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address).start().await?;
     let (api, shop) = (&libra.api, format!("shop_{}", Marker::new()));
     run(api, "ann", format!("CREATE SCHEMA {shop}")).await?;
+    // Spark's default. The servers of tests have fewer partitions.
+    run(
+        api,
+        "ann",
+        "SET spark.sql.shuffle.partitions = 200".to_owned(),
+    )
+    .await?;
     for table in ["orders", "visits"] {
         let customer = format!("if(id < {SAME}, 7, id) AS customer");
         let rows = format!("SELECT {customer} FROM range({ROWS})");

@@ -124,7 +124,7 @@ async fn check(url: &str, script: &str, expected: &[Value]) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
+async fn real_a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
     let spark = SharedSpark::find()?;
     let coordinator = Libra::on(&spark.address).start().await?;
     let url = coordinator.api.base();
@@ -139,7 +139,7 @@ async fn a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn values_for_markers_reach_spark_with_their_type() -> Result<()> {
+async fn real_values_for_markers_reach_spark_with_their_type() -> Result<()> {
     let spark = SharedSpark::find()?;
     let coordinator = Libra::on(&spark.address).start().await?;
     let typed = |kind: &str, value: &str| json!({ "type": kind, "value": value });
@@ -190,7 +190,7 @@ async fn values_for_markers_reach_spark_with_their_type() -> Result<()> {
 }
 
 #[tokio::test]
-async fn libra_sql_draws_no_table_after_ddl() -> Result<()> {
+async fn real_libra_sql_draws_no_table_after_ddl() -> Result<()> {
     let spark = SharedSpark::find()?;
     let coordinator = Libra::on(&spark.address).start().await?;
     let url = coordinator.api.base();

@@ -122,7 +122,7 @@ fn nodes(first: u16) -> Result<Vec<Api>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_serve_say_who_says_what_and_end_together() -> Result<()> {
+async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result<()> {
     let (stub, folder) = (stub().await?, tempfile::tempdir()?);
     let (port, grpc) = (free_ports(NODES)?, free_ports(NODES)?);
     let first = port.to_string();
@@ -224,7 +224,7 @@ async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in(
 }
 
 #[tokio::test]
-async fn a_number_that_makes_no_cluster_is_refused() -> Result<()> {
+async fn an_invalid_node_count_is_a_usage_error() -> Result<()> {
     let folder = tempfile::tempdir()?;
     for nodes in ["0", "10", "many"] {
         let mut refused = start_dev(&folder, "refused", &["--nodes", nodes])?;
@@ -237,41 +237,6 @@ async fn a_number_that_makes_no_cluster_is_refused() -> Result<()> {
         );
     }
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_three_nodes_and_a_spark_of_its_own_end_together() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let (port, grpc, spark) = (free_ports(NODES)?, free_ports(NODES)?, free_port()?);
-    let (first, connect) = (port.to_string(), spark.to_string());
-    let grpc = format!("libra.node.grpc=127.0.0.1:{grpc}");
-    let arguments = [
-        "--nodes",
-        "3",
-        "--port",
-        &first,
-        "--set",
-        &grpc,
-        "--spark-port",
-        &connect,
-    ];
-    let mut dev = start_dev_with_cache(&folder, "dev", &arguments, None)?;
-    let printed = dev.ready_within(Duration::from_secs(200)).await?;
-    ensure!(printed.contains("Spark's web pages"), "{printed}");
-    for api in nodes(port)? {
-        let submit = Submit::sql("SELECT count(*) FROM mydata");
-        let ended = api.run("default", &submit, TIME_LIMIT).await?;
-        ensure!(ended.state == State::Succeeded, "{ended:?}");
-        ensure!(ended.rows()[0][0] == 1000, "{ended:?}");
-    }
-    let pids = dev.pids()?;
-    dev.process.signal(Signal::INT)?;
-    ensure!(dev.process.ended(EXIT_TIMEOUT).await?.success());
-    until_ended(&pids).await?;
-    until("Spark to be gone", EXIT_TIMEOUT, || async {
-        Ok(std::net::TcpStream::connect(("127.0.0.1", spark)).is_err())
-    })
-    .await
 }
 
 #[tokio::test]
@@ -289,7 +254,11 @@ async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_table
     ] {
         let arguments = [&["--port", &port, "--set", &grpc], own].concat();
         let mut dev = start_dev_with_cache(&folder, name, &arguments, None)?;
-        dev.ready_within(Duration::from_secs(300)).await?;
+        let printed = dev.ready_within(Duration::from_secs(300)).await?;
+        ensure!(
+            name == "elastic" || printed.contains("Spark's web pages"),
+            "{printed}"
+        );
         let count = Submit::sql("SELECT count(*) FROM mydata");
         let ended = api.run("default", &count, TIME_LIMIT * 4).await?;
         ensure!(
@@ -313,5 +282,8 @@ async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_table
         dev.process.signal(Signal::INT)?;
         ensure!(dev.process.ended(EXIT_TIMEOUT).await?.success());
     }
-    Ok(())
+    until("Spark to be gone", EXIT_TIMEOUT, || async {
+        Ok(std::net::TcpStream::connect(format!("127.0.0.1:{spark}")).is_err())
+    })
+    .await
 }

@@ -19,7 +19,7 @@ async fn everyday(version: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_pyspark_4_0() -> Result<()> {
+async fn long_real_pyspark_4_0() -> Result<()> {
     everyday("4.0").await
 }
 
@@ -65,7 +65,7 @@ async fn real_jdbc_and_adbc_get_rows_and_errors() -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_dbt_builds_a_project_in_the_pool_of_its_url() -> Result<()> {
+async fn long_real_dbt_builds_a_project_in_the_pool_of_its_url() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let folder = tempfile::tempdir()?;
     let folder = folder.path().display();

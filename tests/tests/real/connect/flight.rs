@@ -33,18 +33,13 @@ fn script(what: &str, node: &Libra, more: &[&str]) -> Result<std::process::Comma
 }
 
 #[tokio::test]
-async fn real_flight_gives_every_type() -> Result<()> {
+async fn real_flight_supports_every_type_in_results_and_parameters() -> Result<()> {
     let (_, libra) = coordinator().await?;
-    let types = Client::start("ADBC", script("types", &libra, &[])?)?;
-    types.succeeded().await?;
-    Ok(())
-}
-
-#[tokio::test]
-async fn real_flight_takes_every_parameter() -> Result<()> {
-    let (_, libra) = coordinator().await?;
-    let parameters = Client::start("ADBC", script("parameters", &libra, &[])?)?;
-    parameters.succeeded().await?;
+    for what in ["types", "parameters"] {
+        Client::start(what, script(what, &libra, &[])?)?
+            .succeeded()
+            .await?;
+    }
     Ok(())
 }
 
@@ -127,7 +122,8 @@ async fn check_advertised_locations(node: &Libra) -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_killed() -> Result<()> {
+async fn long_real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_killed() -> Result<()>
+{
     let spark = SharedSpark::find()?;
     let builder = Cluster::on(&spark.address).profile(Profile::Patient);
     let mut cluster = builder

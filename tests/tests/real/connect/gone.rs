@@ -3,21 +3,13 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use libra_tests::harness::{Api, Cluster, Marker, SparkRest, SparkServer, State, until};
+use libra_tests::harness::{Api, Cluster, Marker, SparkServer, State};
 
 use super::clients::{Client, Notebook, file, first_id, program};
 use super::{FOR_EVER_MS, TIME_LIMIT, coordinator, statement_with};
 
 /// A client has five minutes to reconnect. The rest is for the detection of a dead coordinator.
 const NOTEBOOK_STOP_TIMEOUT: Duration = Duration::from_secs(360);
-
-async fn until_stopped(rest: &SparkRest, marker: Marker, limit: Duration) -> Result<()> {
-    until("Spark to stop the query", limit, || async {
-        let all = rest.executions_of(marker).await?;
-        Ok(all.iter().all(|execution| execution.status != "RUNNING"))
-    })
-    .await
-}
 
 /// Checks that the statement says why it has ended. Nobody has cancelled it.
 async fn has_lost_its_client(api: &Api, marker: Marker) -> Result<()> {
@@ -38,7 +30,7 @@ async fn real_the_query_of_a_killed_adbc_client_is_stopped_in_spark() -> Result<
     let adbc = Client::start("ADBC", adbc)?;
     spark.rest.until_running(marker, TIME_LIMIT).await?;
     adbc.kill()?;
-    until_stopped(&spark.rest, marker, TIME_LIMIT).await?;
+    spark.rest.until_stopped(marker, TIME_LIMIT).await?;
     has_lost_its_client(&libra.api, marker).await
 }
 
@@ -60,7 +52,7 @@ async fn real_a_statement_succeeds_if_adbc_leaves_before_the_last_response() -> 
 }
 
 #[tokio::test]
-async fn long_queries_of_dead_notebooks_are_stopped_after_five_minutes() -> Result<()> {
+async fn long_real_queries_of_dead_notebooks_are_stopped_after_five_minutes() -> Result<()> {
     // By default, Spark itself would stop the queries after the same time.
     let patient = "spark.connect.execute.manager.detachedTimeout";
     let spark = SparkServer::builder().cores(4).conf(patient, "1h");
@@ -80,7 +72,7 @@ async fn long_queries_of_dead_notebooks_are_stopped_after_five_minutes() -> Resu
     drop(notebooks);
     cluster.kill9(1)?;
     for marker in markers {
-        until_stopped(&rest, marker, NOTEBOOK_STOP_TIMEOUT).await?;
+        rest.until_stopped(marker, NOTEBOOK_STOP_TIMEOUT).await?;
         has_lost_its_client(cluster.api(2)?, marker).await?;
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use arrow_flight::sql::client::FlightSqlServiceClient;
-use libra_tests::harness::{Api, Libra, Marker, SparkRest, State, Submit, until};
+use libra_tests::harness::{Api, Libra, Marker, SparkRest, State, Submit};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tonic::transport::Endpoint;
@@ -71,11 +71,7 @@ async fn check_ports(
         let statement = statement_with(&libra.api, marker, |it| it.state.has_ended()).await?;
         assert_eq!(statement.state, State::Failed);
         assert_eq!(statement.error_class(), Some("LIBRA_LIMIT_EXCEEDED"));
-        until("Spark to stop", TIME_LIMIT, || async {
-            let executions = spark.executions_of(marker).await?;
-            Ok(executions.iter().all(|it| it.status != "RUNNING"))
-        })
-        .await?;
+        spark.until_stopped(marker, TIME_LIMIT).await?;
     }
     Ok(())
 }

@@ -59,8 +59,8 @@ async fn streams(libra: &Libra) -> Result<Vec<Statement>> {
 }
 
 #[tokio::test]
-async fn real_streaming_queries_call_python_and_are_listed_until_they_are_cancelled() -> Result<()>
-{
+async fn long_real_streaming_queries_call_python_and_are_listed_until_they_are_cancelled()
+-> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address)
         .set("libra.scheduler.slots", 1)

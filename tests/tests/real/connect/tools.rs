@@ -19,7 +19,7 @@ const ROWS: &str = "SELECT id, concat('name-', id) AS name, CAST(id * 1.25 AS de
     date_add(DATE'2025-01-01', CAST(id % 365 AS int)) AS day FROM range(1, 1001)";
 
 #[tokio::test]
-async fn real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> {
+async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address)
         .profile(Profile::Patient)

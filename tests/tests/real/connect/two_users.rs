@@ -7,7 +7,7 @@ use super::clients::{Client, pyspark};
 use super::{TIME_LIMIT, coordinator};
 
 #[tokio::test]
-async fn real_what_a_user_keeps_hides_no_rows_and_shows_none_of_others() -> Result<()> {
+async fn long_real_what_a_user_keeps_hides_no_rows_and_shows_none_of_others() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let mut script = pyspark("4.3", "two_users.py")?;
     script.arg(format!("127.0.0.1:{}", libra.connect()));

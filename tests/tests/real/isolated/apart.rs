@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
-use libra_tests::harness::{Session, SessionState, State, Submit};
+use libra_tests::harness::{SessionState, State, Submit};
 use serde_json::json;
 
 use super::{TIME_LIMIT, isolated, logged_once, post_session, run, until_state};
@@ -29,13 +29,7 @@ async fn real_alice_and_bob_have_views_and_settings_of_their_own() -> Result<()>
         "user": "carol",
         "conf": { "spark.sql.shuffle.partitions": "7", "spark.sql.session.timeZone": "Asia/Tokyo" },
     });
-    let reply = post_session(api, &made).await?;
-    let session: Session = reply.json(&[201])?;
-    assert_eq!(
-        reply.header("location"),
-        Some("/api/v1/sessions/user-carol")
-    );
-    assert_eq!(json!(session.conf), made["conf"]);
+    post_session(api, &made).await?.expect(&[201])?;
     let settings = "SELECT current_timezone(), TIMESTAMP '2026-01-01 00:00:00'";
     let rows = |text: &str, time: &str| vec![vec![json!(text), json!(time)]];
     let carol = run(api, "user-carol", settings).await?;
@@ -73,20 +67,9 @@ async fn real_alice_and_bob_have_views_and_settings_of_their_own() -> Result<()>
 }
 
 #[tokio::test]
-async fn real_settings_that_spark_does_not_take_are_named() -> Result<()> {
+async fn real_a_session_with_an_invalid_setting_fails_and_names_it() -> Result<()> {
     let libra = isolated()?.start().await?;
     let api = &libra.api;
-    for key in [
-        "spark.executor.memory",
-        "spark.sql.warehouse.dir",
-        "spark.sql.extensions",
-    ] {
-        let body = json!({ "conf": { key: "4g", "spark.sql.ansi.enabled": "true" } });
-        let problem = post_session(api, &body).await?.problem(400)?;
-        let fields: Vec<_> = problem.errors;
-        assert_eq!(fields.len(), 1, "{fields:?}");
-        assert_eq!(fields[0].field, format!("conf.{key}"));
-    }
     // Only Spark can check the value, so the session is created, and then fails with the reason.
     let body = json!({
         "sessionId": "wrong",

@@ -1,5 +1,5 @@
 //! ISOLATED mode on a real Spark: each session has its own Spark session, with its own settings and views. Also
-//! the maximum number of sessions, the idle timeout, and a data directory that was used in SHARED mode before.
+//! the idle timeout, and a data directory that was used in SHARED mode before.
 //!
 //! Needs what `tests/run real` provides: `LIBRA_TEST_SPARK`, `LIBRA_TEST_SPARK_UI` and the built
 //! binary `libra`.
@@ -8,7 +8,6 @@
 
 mod apart;
 mod ends;
-mod limit;
 mod modes;
 
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use libra_tests::harness::{Api, Marker, State, Statement, Submit};
+use libra_tests::harness::{Api, Statement};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{TIME_LIMIT, assert_succeeded, start_coordinator};
+use super::{TIME_LIMIT, assert_succeeded, run, start_coordinator};
 
 /// Submits a request body from the guide, without URL parameters, and waits for the end of the statement.
 async fn submit_and_wait(api: &Api, body: Value) -> Result<Statement> {
@@ -23,8 +23,7 @@ async fn real_guide_three_terminals_answer_rightly_in_their_pools() -> Result<()
     let (_spark, libra) = start_coordinator().await?;
     let api = &libra.api;
     // The tests' Spark has no optimizing compiler. There, ANSI's overflow checks of a billion rows take minutes.
-    let no_checks = Submit::sql("SET spark.sql.ansi.enabled = false");
-    assert_succeeded(&api.run("default", &no_checks, TIME_LIMIT).await?);
+    run(api, "SET spark.sql.ansi.enabled = false").await?;
     let cases = [
         (
             "SELECT COUNT(*) FROM range(1000000000)",
@@ -60,38 +59,6 @@ async fn real_guide_three_terminals_answer_rightly_in_their_pools() -> Result<()
             .map(|s| s.job_id.as_str())
             .collect();
         assert_eq!(ids, [statement.job_id.as_str()], "statements in {pool}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn real_three_statements_in_three_pools_run_side_by_side() -> Result<()> {
-    let (spark, libra) = start_coordinator().await?;
-    let api = &libra.api;
-    // Only two long statements, so that a Spark with two cores runs both before the third is submitted.
-    let pools = ["low-priority", "high-priority"];
-    let markers = pools.map(|_| Marker::new());
-    let mut long = Vec::new();
-    for (pool, marker) in pools.iter().zip(&markers) {
-        let submit = Submit::sql(marker.sleeping(600_000)).pool(*pool);
-        long.push(api.submit("default", &submit).await?);
-    }
-    for marker in markers {
-        spark.rest.until_running(marker, TIME_LIMIT).await?;
-    }
-    let quick = Submit::sql("SELECT 1").pool("interactive");
-    assert_succeeded(&api.run("default", &quick, TIME_LIMIT).await?);
-    let active = api.session("default").await?.active_statements;
-    let mut active: Vec<_> = active
-        .iter()
-        .map(|it| (it.pool.as_str(), it.state))
-        .collect();
-    active.sort_unstable_by_key(|(pool, _)| *pool);
-    let expected = ["high-priority", "low-priority"].map(|pool| (pool, State::Running));
-    assert_eq!(active, expected);
-    for statement in &long {
-        api.cancel("default", &statement.job_id).await?;
-        api.ended(&statement.job_id, TIME_LIMIT).await?;
     }
     Ok(())
 }

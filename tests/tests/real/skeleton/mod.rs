@@ -6,7 +6,6 @@
 //! **Invariant:** Spark's own record proves that a statement ran once.
 
 mod cancel;
-mod errors;
 mod guide;
 mod recovery;
 mod results;
@@ -17,7 +16,7 @@ mod unusual;
 use std::time::Duration;
 
 use anyhow::Result;
-use libra_tests::harness::{Libra, SharedSpark, State, Statement};
+use libra_tests::harness::{Api, Libra, SharedSpark, State, Statement, Submit};
 
 /// Time limit for a statement of 1 s, even on a busy machine.
 const TIME_LIMIT: Duration = Duration::from_secs(90);
@@ -27,6 +26,13 @@ async fn start_coordinator() -> Result<(SharedSpark, Libra)> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address).start().await?;
     Ok((spark, libra))
+}
+
+/// Runs a statement in the default session, and checks that it succeeds.
+async fn run(api: &Api, sql: &str) -> Result<Statement> {
+    let ended = api.run("default", &Submit::sql(sql), TIME_LIMIT).await?;
+    assert_succeeded(&ended);
+    Ok(ended)
 }
 
 /// Fails unless the statement ended `succeeded`.

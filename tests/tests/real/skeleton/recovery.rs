@@ -6,7 +6,7 @@ use libra_proto::types::JobId;
 use libra_tests::harness::{Api, Libra, Marker, SessionState, SharedSpark, Statement, Submit};
 use serde_json::{Value, json};
 
-use super::{TIME_LIMIT, assert_succeeded, start_coordinator};
+use super::{TIME_LIMIT, assert_succeeded, run, start_coordinator};
 
 /// Session actors pass this fail point often. It panics once, at the 21st pass, when the coordinator has started.
 const PANIC_FAILPOINT: &str = "session-actor-panic=20*off->1*panic";
@@ -51,11 +51,7 @@ async fn real_a_panicking_session_actor_comes_back_and_its_statements_go_on() ->
         (SessionState::Idle, 0),
         "{session:?}"
     );
-    assert_succeeded(
-        &api.run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
-            .await?,
-    );
-    Ok(())
+    run(api, "SELECT 1").await.map(drop)
 }
 
 /// Everything that a client can read of a statement: JSON, pages of the result, Arrow and CSV.
@@ -98,21 +94,16 @@ async fn lasting_session_fields(api: &Api) -> Result<Value> {
     Ok(session)
 }
 
-async fn check_restart(kill: bool) -> Result<()> {
+#[tokio::test]
+async fn real_results_and_views_survive_a_kill_and_a_stop_of_the_coordinator() -> Result<()> {
     let (_spark, mut libra) = start_coordinator().await?;
-    let view = "CREATE TEMPORARY VIEW kept AS SELECT 42 AS answer";
-    assert_succeeded(
-        &libra
-            .api
-            .run("default", &Submit::sql(view), TIME_LIMIT)
-            .await?,
-    );
+    run(
+        &libra.api,
+        "CREATE TEMPORARY VIEW kept AS SELECT 42 AS answer",
+    )
+    .await?;
     let rows = "SELECT id, uuid() AS random, array(id, NULL) AS list FROM range(500)";
-    let rows = libra
-        .api
-        .run("default", &Submit::sql(rows), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&rows);
+    let rows = run(&libra.api, rows).await?;
     let failed = libra
         .api
         .run("default", &Submit::sql("SELEC 1"), TIME_LIMIT)
@@ -121,27 +112,21 @@ async fn check_restart(kill: bool) -> Result<()> {
     let listed = list(&libra.api).await?;
     let session = lasting_session_fields(&libra.api).await?;
 
-    if kill {
-        libra.kill()?;
-    } else {
-        let status = libra.stop().await?;
-        assert!(status.success(), "SIGTERM ended it with {status}");
-    }
-    libra.start().await?;
+    for kill in [true, false] {
+        if kill {
+            libra.kill()?;
+        } else {
+            let status = libra.stop().await?;
+            assert!(status.success(), "SIGTERM ended it with {status}");
+        }
+        libra.start().await?;
 
-    assert_eq!(read_everything(&libra.api, &rows.job_id).await?, results);
-    assert_eq!(libra.api.statement(&failed.job_id).await?, failed);
-    assert_eq!(list(&libra.api).await?, listed);
-    assert_eq!(lasting_session_fields(&libra.api).await?, session);
-    let next = libra
-        .api
-        .run(
-            "default",
-            &Submit::sql("SELECT answer FROM kept"),
-            TIME_LIMIT,
-        )
-        .await?;
-    assert_succeeded(&next);
+        assert_eq!(read_everything(&libra.api, &rows.job_id).await?, results);
+        assert_eq!(libra.api.statement(&failed.job_id).await?, failed);
+        assert_eq!(list(&libra.api).await?, listed);
+        assert_eq!(lasting_session_fields(&libra.api).await?, session);
+    }
+    let next = run(&libra.api, "SELECT answer FROM kept").await?;
     assert_eq!(
         next.rows(),
         [vec![json!(42)]],
@@ -150,14 +135,4 @@ async fn check_restart(kill: bool) -> Result<()> {
     let job = |statement: &Statement| statement.job_id.parse::<JobId>();
     assert_eq!(job(&next)?.0, job(&failed)?.0 + 1);
     Ok(())
-}
-
-#[tokio::test]
-async fn real_a_stopped_idle_coordinator_comes_back_with_everything() -> Result<()> {
-    check_restart(false).await
-}
-
-#[tokio::test]
-async fn real_a_killed_idle_coordinator_comes_back_with_everything() -> Result<()> {
-    check_restart(true).await
 }

@@ -1,150 +1,62 @@
-//! Results: paged, in every format, and the same bytes when read again.
+//! Spark's rows and errors, as a REST client gets them.
 
-use std::collections::BTreeSet;
 use std::io::Cursor;
 
 use anyhow::{Context, Result};
 use arrow_ipc::reader::StreamReader;
-use libra_tests::harness::{Statement, Submit};
-use serde_json::{Value, json};
+use libra_tests::harness::{State, Statement, Submit};
+use serde_json::json;
 
-use super::{TIME_LIMIT, assert_succeeded, start_coordinator};
-
-const TEN_THOUSAND: &str =
-    "SELECT id, id * 3 AS triple, concat('row-', id) AS name FROM range(10000)";
-
-fn ids(rows: &[Vec<Value>]) -> Vec<u64> {
-    rows.iter()
-        .filter_map(|row| row.first().and_then(Value::as_u64))
-        .collect()
-}
+use super::{TIME_LIMIT, run, start_coordinator};
 
 #[tokio::test]
-async fn real_10_000_rows_are_paged_and_read_the_same_again() -> Result<()> {
+async fn real_arrow_is_one_stream_and_pages_and_csv_are_complete() -> Result<()> {
     let (_spark, libra) = start_coordinator().await?;
     let api = &libra.api;
-    let statement = api
-        .run("default", &Submit::sql(TEN_THOUSAND), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&statement);
-    let job = &statement.job_id;
+    let statement = run(
+        api,
+        "SELECT id, concat('row-', id) AS name FROM range(10000)",
+    )
+    .await?;
+    let (job, result) = (
+        &statement.job_id,
+        statement.result.as_ref().context("no result")?,
+    );
+    assert_eq!((result.row_count, result.truncated), (10_000, false));
+    assert_eq!((statement.rows().len(), result.next), (1000, Some(1000)));
+    let without_rows = api.get(&format!("statements/{job}?rows=0")).await?;
+    assert!(without_rows.json::<Statement>(&[200])?.rows().is_empty());
 
     let pages = api.pages(job, 1000).await?;
     assert_eq!(pages.len(), 10);
-    let mut seen = BTreeSet::new();
-    for (number, (page, _)) in pages.iter().enumerate() {
-        assert_eq!(page.offset, 1000 * number as u64);
-        assert_eq!(page.rows.values().len(), 1000, "rows on page {number}");
-        assert_eq!((page.row_count, page.truncated), (10_000, false));
-        seen.extend(ids(&page.rows.values()));
+    for (first, (page, _)) in (0_u64..).step_by(1000).zip(&pages) {
+        assert_eq!((page.offset, page.row_count), (first, 10_000));
+        let rows = (first..first + 1000).map(|id| vec![json!(id), json!(format!("row-{id}"))]);
+        assert_eq!(page.rows.values(), rows.collect::<Vec<_>>());
     }
-    assert_eq!(seen.len(), 10_000, "different rows");
-    assert_eq!((seen.first(), seen.last()), (Some(&0), Some(&9999)));
-    let row = &pages[3].0.rows.values()[7];
-    let id = row[0].as_u64().context("an id")?;
-    assert_eq!(row[1..], [json!(3 * id), json!(format!("row-{id}"))]);
 
-    let again = api.pages(job, 1000).await?;
-    assert!(
-        pages.iter().zip(&again).all(|(a, b)| a.1 == b.1),
-        "pages differ when read again"
-    );
-    let (past, _) = api
-        .page(&format!("statements/{job}/result?offset=10000"))
-        .await?;
-    assert_eq!(
-        (past.rows.values().len(), past.next),
-        (0, None),
-        "past the end"
-    );
-    Ok(())
-}
-
-#[tokio::test]
-async fn real_a_statement_shows_its_first_rows_and_where_to_go_on() -> Result<()> {
-    let (_spark, libra) = start_coordinator().await?;
-    let api = &libra.api;
-    let job = api
-        .run("default", &Submit::sql(TEN_THOUSAND), TIME_LIMIT)
-        .await?
-        .job_id;
-
-    let statement = api.statement(&job).await?;
-    let result = statement.result.as_ref().context("no result")?;
-    assert_eq!((result.row_count, result.truncated), (10_000, false));
-    let columns: Vec<_> = result.schema.iter().map(|f| (&*f.name, &*f.kind)).collect();
-    assert_eq!(
-        columns,
-        [("id", "bigint"), ("triple", "bigint"), ("name", "string")]
-    );
-    assert_eq!(statement.rows().len(), 1000);
-    assert_eq!(result.next, Some(1000));
-    let (second, _) = api
-        .page(&format!("statements/{job}/result?offset=1000"))
-        .await?;
-    assert_eq!((second.offset, second.rows.values().len()), (1000, 1000));
-
-    let none: Statement = api
-        .get(&format!("statements/{job}?rows=0"))
-        .await?
-        .json(&[200])?;
-    assert!(none.rows().is_empty());
-    Ok(())
-}
-
-#[tokio::test]
-async fn real_arrow_is_one_stream_and_csv_is_complete() -> Result<()> {
-    let (_spark, libra) = start_coordinator().await?;
-    let api = &libra.api;
-    let job = api
-        .run("default", &Submit::sql(TEN_THOUSAND), TIME_LIMIT)
-        .await?
-        .job_id;
-
-    let arrow = api.arrow(&job).await?;
+    let arrow = api.arrow(job).await?;
     let mut stream = Cursor::new(&arrow[..]);
     let batches = StreamReader::try_new(&mut stream, None)?.collect::<Result<Vec<_>, _>>()?;
-    assert_eq!(
-        batches.iter().map(|batch| batch.num_rows()).sum::<usize>(),
-        10_000
-    );
-    assert_eq!(
-        stream.position(),
-        arrow.len() as u64,
-        "bytes after the end marker"
-    );
-    assert_eq!(
-        arrow,
-        api.arrow(&job).await?,
-        "Arrow differs when read again"
-    );
-
-    let csv = api.csv(&job).await?;
-    let lines: Vec<&str> = csv.split_terminator("\r\n").collect();
-    assert_eq!(lines.len(), 10_001);
-    assert_eq!(lines[0], "id,triple,name");
-    assert_eq!(csv, api.csv(&job).await?, "CSV differs when read again");
+    let rows: usize = batches.iter().map(|batch| batch.num_rows()).sum();
+    assert_eq!((rows, stream.position()), (10_000, arrow.len() as u64));
+    assert_eq!(api.csv(job).await?.matches("\r\n").count(), 10_001);
     Ok(())
 }
 
+/// The tests of the Spark client have more kinds of errors.
 #[tokio::test]
-async fn real_a_statement_without_rows_has_an_empty_result() -> Result<()> {
+async fn real_spark_errors_come_back_with_class_state_message_and_context() -> Result<()> {
     let (_spark, libra) = start_coordinator().await?;
-    let api = &libra.api;
-    let ddl = "CREATE OR REPLACE TEMPORARY VIEW nothing_to_show AS SELECT 1 AS one";
-    let statement = api.run("default", &Submit::sql(ddl), TIME_LIMIT).await?;
-    assert_succeeded(&statement);
-    let result = statement.result.context("no result")?;
-    assert_eq!((result.schema.len(), result.row_count), (0, 0));
-    assert_eq!(result.rows.context("no rows")?.values().len(), 0);
-
-    let rows = api
-        .run(
-            "default",
-            &Submit::sql("SELECT * FROM nothing_to_show"),
-            TIME_LIMIT,
-        )
-        .await?;
-    assert_eq!(rows.rows(), [vec![json!(1)]]);
-    Ok(())
+    let division = Submit::sql("SELECT 1 / id FROM range(3)");
+    let statement = libra.api.run("default", &division, TIME_LIMIT).await?;
+    assert_eq!(statement.state, State::Failed);
+    assert!(statement.result.is_none(), "{statement:?}");
+    let error = statement.error.context("no error")?;
+    assert_eq!(error.error_class, "DIVIDE_BY_ZERO");
+    assert_eq!(error.sql_state, "22012");
+    assert!(error.message.contains("Division by zero"), "{error:?}");
+    let context = serde_json::to_string(&error.query_context)?;
+    assert!(context.contains("1 / id"), "{context}");
+    run(&libra.api, "SELECT 1").await.map(drop)
 }

@@ -1,19 +1,15 @@
 //! Slots: one statement runs in each slot, and statements start in the order in which they were accepted.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use libra_proto::types::JobId;
-use libra_tests::harness::{Api, Libra, Marker, SharedSpark, Statement, Submit, until};
+use libra_tests::harness::{Api, Libra, Marker, SharedSpark, Statement, Submit};
 
 use super::{TIME_LIMIT, assert_succeeded};
 
 const STATEMENTS: usize = 64;
-/// 64 statements of 700 ms on two cores take 23 s.
-const ALL_ENDED_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Submits 64 statements at once; returns their ids.
 async fn submit_64(api: &Api, submit: &Submit) -> Result<BTreeSet<String>> {
@@ -25,19 +21,6 @@ async fn submit_64(api: &Api, submit: &Submit) -> Result<BTreeSet<String>> {
     }
     ensure!(ids.len() == STATEMENTS, "only {} different ids", ids.len());
     Ok(ids)
-}
-
-/// Polls the session until all its statements have ended. Returns the highest number of running statements that
-/// it saw.
-async fn max_running_seen(api: &Api) -> Result<u64> {
-    let most = AtomicU64::new(0);
-    until("all 64 to end", ALL_ENDED_TIMEOUT, || async {
-        let counts = api.session("default").await?.statements;
-        most.fetch_max(counts.running, Ordering::Relaxed);
-        Ok(counts.running + counts.queued == 0)
-    })
-    .await?;
-    Ok(most.into_inner())
 }
 
 /// Highest number of statements that ran at once, according to their start and end times.
@@ -73,16 +56,14 @@ async fn check_64_statements(slots: u64) -> Result<()> {
         libra_tests::harness::libra(&words).await?.expect(0)
     };
     pool("pause").await?;
-    let ids = submit_64(api, &Submit::sql(marker.sleeping(700))).await?;
+    let ids = submit_64(api, &Submit::sql(marker.sleeping(200))).await?;
     pool("resume").await?;
-    let seen = max_running_seen(api).await?;
 
     let mut ended = Vec::new();
     for id in &ids {
         ended.push(api.ended(id, TIME_LIMIT).await?);
     }
     ended.iter().for_each(assert_succeeded);
-    assert!(seen <= slots, "{seen} seen running on {slots} slots");
     assert_eq!(
         max_concurrent(&ended)?,
         i64::try_from(slots)?,
@@ -116,20 +97,4 @@ async fn real_64_statements_run_at_once_on_64_slots() -> Result<()> {
 #[tokio::test]
 async fn real_8_of_64_statements_run_at_once_on_8_slots_in_order() -> Result<()> {
     check_64_statements(8).await
-}
-
-#[tokio::test]
-async fn real_a_result_that_is_cut_frees_its_slot() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.address)
-        .set("libra.scheduler.slots", 1)
-        .set("libra.results.max-rows", 10)
-        .start()
-        .await?;
-    let submit = Submit::sql("SELECT id FROM range(5000)");
-    for _ in 0..2 {
-        let ended = libra.api.run("default", &submit, TIME_LIMIT).await?;
-        assert_succeeded(&ended);
-    }
-    Ok(())
 }

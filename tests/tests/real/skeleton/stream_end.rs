@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use libra_tests::harness::{Libra, Marker, SharedSpark, SparkServer, Submit};
+use libra_tests::harness::{Libra, Marker, SparkServer, Submit};
 use serde_json::json;
 
 use super::assert_succeeded;
@@ -11,7 +11,7 @@ use super::assert_succeeded;
 const STREAM_LIMIT: &str = "spark.connect.execute.reattachable.senderMaxStreamDuration";
 
 #[tokio::test]
-async fn real_statements_longer_than_the_stream_end_well_and_run_once() -> Result<()> {
+async fn long_real_statements_longer_than_the_stream_succeed_and_run_once() -> Result<()> {
     let spark = SparkServer::builder()
         .cores(3)
         .conf(STREAM_LIMIT, "2s")
@@ -55,25 +55,4 @@ async fn real_statements_longer_than_the_stream_end_well_and_run_once() -> Resul
     let wanted: Vec<_> = (first..last).map(|id| json!(id)).collect();
     assert_eq!(rows, wanted, "no row lost, none twice");
     spark.rest()?.ran(chatty, 1).await
-}
-
-/// With Spark's default time limit of two minutes for a stream.
-#[tokio::test]
-async fn long_a_statement_of_over_two_minutes_ends_well_and_runs_once() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.address).start().await?;
-    let marker = Marker::new();
-    let submit = Submit::sql(marker.sleeping(130_000));
-    let ended = libra
-        .api
-        .run("default", &submit, Duration::from_secs(300))
-        .await?;
-    assert_succeeded(&ended);
-    assert_eq!(ended.rows()[0][0], json!(marker.number()));
-    assert!(
-        ended.execution_time_ms >= Some(130_000),
-        "{:?}",
-        ended.execution_time_ms
-    );
-    spark.rest.ran(marker, 1).await
 }

@@ -7,17 +7,13 @@ use arrow_ipc::reader::StreamReader;
 use libra_tests::harness::{Libra, SharedSpark, Submit};
 use serde_json::Value;
 
-use super::{TIME_LIMIT, assert_succeeded, start_coordinator};
+use super::{TIME_LIMIT, run, start_coordinator};
 
 /// Checks that a cell of `length` bytes arrives complete from the Spark at `remote`.
 async fn check_large_cell(remote: &str, length: usize) -> Result<()> {
     let libra = Libra::on(remote).start().await?;
     let sql = format!("SELECT repeat('x', {length}) AS c");
-    let statement = libra
-        .api
-        .run("default", &Submit::sql(sql), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&statement);
+    let statement = run(&libra.api, &sql).await?;
     let csv = libra.api.csv(&statement.job_id).await?;
     assert_eq!(csv.len(), length + "c\r\n\r\n".len());
     assert!(csv[3..length].bytes().all(|byte| byte == b'x'));
@@ -68,9 +64,7 @@ async fn real_a_column_nested_50_levels_deep_reads_in_every_form() -> Result<()>
             }),
         ),
     ] {
-        let sql = Submit::sql(format!("SELECT {sql} AS deep"));
-        let statement = libra.api.run("default", &sql, TIME_LIMIT).await?;
-        assert_succeeded(&statement);
+        let statement = run(&libra.api, &format!("SELECT {sql} AS deep")).await?;
         let rows = statement.rows();
         let cell = rows.first().and_then(|row| row.first());
         assert_eq!(cell.context("no cell")?.to_string(), json);
@@ -105,11 +99,7 @@ async fn real_a_column_of_ml_vectors_is_shown_as_its_struct() -> Result<()> {
     let mut file = tempfile::Builder::new().prefix("vectors").tempfile()?;
     writeln!(file, "1.0 1:0.5 3:2.0")?;
     let sql = format!("SELECT * FROM libsvm.`{}`", file.path().display());
-    let statement = libra
-        .api
-        .run("default", &Submit::sql(sql), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&statement);
+    let statement = run(&libra.api, &sql).await?;
     let vector: Value = serde_json::json!({
         "type": 0, "size": 3, "indices": [0, 2], "values": [0.5, 2.0]
     });
