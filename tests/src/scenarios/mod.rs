@@ -122,9 +122,6 @@ const fn entry<S: Scenario>(name: &'static str) -> Entry {
 enum Tool {
     /// Checks a history file of the scenario `cluster` again.
     Check { history: PathBuf },
-    Check {
-        history: PathBuf,
-    },
     /// Runs the Spark server that tests share, until standard input closes. Prints its variables when it is ready.
     Spark,
     /// Holds the packets of a queue. The scenario `cluster` starts it.

@@ -51,8 +51,6 @@ pub async fn run(options: &Options) -> Result<Report> {
         let spark = metastore
             .spark(SparkServer::builder())
             .with_plugin_jar(&plugin);
-        // Real servers lack the options that make those of tests start faster.
-        let spark = spark.conf("spark.driver.extraJavaOptions", "");
         if side == PLAIN {
             spark
         } else {
