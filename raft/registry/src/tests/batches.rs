@@ -1,22 +1,18 @@
 //! Batches and uploaded files.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::*;
 use libra_proto::types::{BatchId, ErrorClass};
 
 use super::bench::*;
 use super::moves::Move;
-use super::nodes_bench::register;
-use crate::Registry;
+use super::restores;
 
 const SECRET: [u8; 2] = [1, 2];
 
 fn bench() -> Bench {
     let mut bench = Bench::new(Mode::Shared, 1);
-    for id in [1, 2] {
-        bench.done(register(id, "boot"));
-    }
+    bench.register(&[1, 2]);
     bench
 }
 
@@ -72,6 +68,10 @@ fn end(batch: u64, process: &str, error: Option<ErrorClass>) -> Kind {
     })
 }
 
+fn cancel_batch(batch: u64) -> Kind {
+    Kind::CancelBatch(CancelBatch { batch })
+}
+
 fn record(bench: &Bench, batch: u64) -> &BatchRecord {
     bench.registry.batch(BatchId(batch)).unwrap()
 }
@@ -108,21 +108,18 @@ fn only_the_first_driver_is_ever_admitted() {
         "old secret"
     );
     bench.done(admit(batch, "first", &SECRET));
-    assert_eq!(bench.code(admit(batch, "second", &SECRET)), refused);
+    bench.rejects(admit(batch, "second", &SECRET), refused);
     bench.done(admit(batch, "first", &SECRET));
     assert_eq!(state(&bench, batch).0, BatchState::Running);
     let launched = launch(batch, 3, &SECRET);
-    assert_eq!(bench.code(launched), RejectionCode::BatchHasDriver);
-    assert_eq!(bench.code(end(batch, "second", None)), refused);
-    assert_eq!(
-        bench.code(end(batch, "", Some(ErrorClass::Timeout))),
-        refused
-    );
+    bench.rejects(launched, RejectionCode::BatchHasDriver);
+    bench.rejects(end(batch, "second", None), refused);
+    bench.rejects(end(batch, "", Some(ErrorClass::Timeout)), refused);
 
     bench.done(end(batch, "first", None));
     assert!(!bench.changed(end(batch, "first", Some(ErrorClass::ProgramFailed))));
     assert_eq!(state(&bench, batch), (BatchState::Succeeded, ""));
-    assert_eq!(bench.code(admit(batch, "third", &SECRET)), refused);
+    bench.rejects(admit(batch, "third", &SECRET), refused);
     let log = record(&bench, batch).log.clone().unwrap();
     assert_eq!((log.length, log.holders.len()), (7, 1));
 }
@@ -148,9 +145,9 @@ fn the_name_of_a_driver_can_come_after_its_admission() {
         })
     };
     let has_driver = RejectionCode::BatchHasDriver;
-    assert_eq!(bench.code(named("other", &[9])), has_driver);
+    bench.rejects(named("other", &[9]), has_driver);
     bench.done(named("driver-1", &SECRET));
-    assert_eq!(bench.code(named("driver-2", &SECRET)), has_driver);
+    bench.rejects(named("driver-2", &SECRET), has_driver);
     let launch = record(&bench, batch).launch.clone().unwrap();
     assert_eq!(launch.submission, "driver-1");
 }
@@ -166,8 +163,8 @@ fn a_key_gives_the_same_batch_also_after_its_record_is_gone() {
     assert_eq!(accepted(&mut bench, keyed(1)), (1, false));
     assert_eq!(accepted(&mut bench, keyed(1)), (1, true));
     let mismatch = RejectionCode::IdempotencyMismatch;
-    assert_eq!(bench.code(Kind::SubmitBatch(keyed(2))), mismatch);
-    bench.done(Kind::CancelBatch(CancelBatch { batch: 1 }));
+    bench.rejects(Kind::SubmitBatch(keyed(2)), mismatch);
+    bench.done(cancel_batch(1));
     bench.now += 20_000;
     let old = bench.registry.retirable_batches(bench.now, 10);
     assert_eq!(old, [BatchId(1)]);
@@ -177,13 +174,13 @@ fn a_key_gives_the_same_batch_also_after_its_record_is_gone() {
     };
     assert!(bench.changed(Kind::Retire(retire)));
     assert_eq!(accepted(&mut bench, keyed(1)), (1, true));
-    assert_eq!(bench.code(Kind::SubmitBatch(keyed(2))), mismatch);
+    bench.rejects(Kind::SubmitBatch(keyed(2)), mismatch);
     let statement = Submit {
         idempotency_key: "p\nk".to_owned(),
         idempotency_body_hash: vec![1],
         ..submit_to("default", "default", "op")
     };
-    assert_eq!(bench.code(Kind::Submit(statement)), mismatch);
+    bench.rejects(Kind::Submit(statement), mismatch);
     assert_eq!(
         accepted(&mut bench, submit_file("/a.py")),
         (2, false),
@@ -197,6 +194,7 @@ fn no_more_drivers_start_than_allowed() {
     for _ in 0..5 {
         accepted(&mut bench, submit_file("/a.py"));
     }
+    assert_eq!(bench.registry.queued_batches("default", Some("ann")), 5);
     for batch in 1..=4 {
         bench.done(launch(batch, 1, &SECRET));
     }
@@ -206,16 +204,14 @@ fn no_more_drivers_start_than_allowed() {
     bench.done(launch(4, 2, &SECRET));
     bench.done(end(1, "", Some(ErrorClass::SparkUnreachable)));
     bench.done(launch(5, 1, &SECRET));
-    let in_use = Kind::DeletePool(DeletePool {
-        name: "narrow".to_owned(),
-    });
+    let in_use = delete_pool("narrow");
     let narrow = SubmitBatch {
         pool: "narrow".to_owned(),
         ..submit_file("/a.py")
     };
     let (last, _) = accepted(&mut bench, narrow);
-    assert_eq!(bench.code(in_use.clone()), RejectionCode::PoolInUse);
-    bench.done(Kind::CancelBatch(CancelBatch { batch: last }));
+    bench.rejects(in_use.clone(), RejectionCode::PoolInUse);
+    bench.done(cancel_batch(last));
     bench.done(in_use);
 }
 
@@ -231,11 +227,7 @@ fn accepted_of(bench: &mut Bench, user: &str) -> u64 {
 #[test]
 fn a_user_leaves_drivers_to_others_who_wait() {
     let mut bench = bench();
-    let settings = Settings {
-        user_share: 500,
-        ..settings(Mode::Shared, 1)
-    };
-    bench.done(put_settings(settings, 1));
+    bench.change_settings(|it| it.user_share = 500);
     for (batch, user) in [(1, "ann"), (2, "ann"), (3, "ann"), (4, "ann"), (5, "bob")] {
         assert_eq!(accepted_of(&mut bench, user), batch);
     }
@@ -246,8 +238,7 @@ fn a_user_leaves_drivers_to_others_who_wait() {
         live.map(|batch| batch.batch).collect()
     };
     assert_eq!(live(&bench), [1, 2, 5]);
-    let refused = bench.code(launch(3, 1, &SECRET));
-    assert_eq!(refused, RejectionCode::TooManyBatches);
+    bench.rejects(launch(3, 1, &SECRET), RejectionCode::TooManyBatches);
     bench.done(launch(2, 2, &SECRET));
     bench.done(launch(5, 1, &SECRET));
     assert_eq!(live(&bench), [1, 2, 3, 4, 5], "nobody else waits");
@@ -327,15 +318,15 @@ fn drivers_without_a_machine_do_not_block_others_forever() {
 #[test]
 fn a_cancelled_batch_never_starts_or_is_stopped_by_its_driver() {
     let mut bench = bench();
-    let cancel = |batch| Kind::CancelBatch(CancelBatch { batch });
+
     let (queued, _) = accepted(&mut bench, submit_file("/a.py"));
-    bench.done(cancel(queued));
+    bench.done(cancel_batch(queued));
     assert_eq!(state(&bench, queued).0, BatchState::Cancelled);
     let (starting, _) = accepted(&mut bench, submit_file("/a.py"));
     bench.done(launch(starting, 1, &SECRET));
-    bench.done(cancel(starting));
+    bench.done(cancel_batch(starting));
     let late = admit(starting, "d", &SECRET);
-    assert_eq!(bench.code(late), RejectionCode::DriverRefused);
+    bench.rejects(late, RejectionCode::DriverRefused);
 
     for (error, expected) in [
         (None, (BatchState::Succeeded, "")),
@@ -346,7 +337,7 @@ fn a_cancelled_batch_never_starts_or_is_stopped_by_its_driver() {
         ),
     ] {
         let batch = running(&mut bench);
-        bench.done(cancel(batch));
+        bench.done(cancel_batch(batch));
         assert_eq!(state(&bench, batch).0, BatchState::Running);
         bench.done(end(batch, "d", error));
         assert_eq!(state(&bench, batch), expected);
@@ -404,7 +395,7 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
     assert_eq!(unknown.subject, "a.py");
     bench.done(put("bob", "a.py", 1, 5));
     let of_bob = Kind::SubmitBatch(submit_file("libra:a.py"));
-    assert_eq!(bench.code(of_bob), RejectionCode::UnknownFile);
+    bench.rejects(of_bob, RejectionCode::UnknownFile);
     bench.done(put("ann", "a.py", 2, 5));
     let program = BatchProgram {
         file: "libra:a.py".to_owned(),
@@ -422,11 +413,11 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
     let named = accepted(&mut bench, submit_file(&hash("02"))).0;
     assert_eq!(record(&bench, named).uploads[0].sha256, [2; 32]);
     let of_bob = Kind::SubmitBatch(submit_file(&hash("01")));
-    assert_eq!(bench.code(of_bob), RejectionCode::UnknownFile);
-    bench.done(Kind::CancelBatch(CancelBatch { batch: named }));
+    bench.rejects(of_bob, RejectionCode::UnknownFile);
+    bench.done(cancel_batch(named));
     let has = |bench: &Bench, content| bench.registry.content(&[content; 32]).is_some();
     assert!(has(&bench, 2) && has(&bench, 3));
-    bench.done(Kind::CancelBatch(CancelBatch { batch }));
+    bench.done(cancel_batch(batch));
     assert!(
         !has(&bench, 2) && has(&bench, 3),
         "nobody needs it any more"
@@ -442,15 +433,13 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
 #[test]
 fn uploads_have_a_limit_and_lost_copies_are_found() {
     let mut bench = bench();
-    let settings = Settings {
-        uploaded_bytes: 100,
-        result_replicas: 2,
-        ..settings(Mode::Shared, 1)
-    };
-    bench.done(put_settings(settings, 1));
+    bench.change_settings(|it| {
+        it.uploaded_bytes = 100;
+        it.result_replicas = 2;
+    });
     bench.done(put("ann", "a", 1, 60));
     let full = put("ann", "b", 2, 60);
-    assert_eq!(bench.code(full), RejectionCode::TooManyFileBytes);
+    bench.rejects(full, RejectionCode::TooManyFileBytes);
     // The same content takes no room.
     bench.done(put("ann", "c", 1, 60));
     let files = vec![FileName {
@@ -473,32 +462,14 @@ fn uploads_have_a_limit_and_lost_copies_are_found() {
 #[test]
 fn replaced_files_count_as_long_as_a_batch_needs_them() {
     let mut bench = bench();
-    let settings = Settings {
-        uploaded_bytes: 100,
-        ..settings(Mode::Shared, 1)
-    };
-    bench.done(put_settings(settings, 1));
+    bench.change_settings(|it| it.uploaded_bytes = 100);
     bench.done(put("ann", "a.py", 1, 60));
     let (batch, _) = accepted(&mut bench, submit_file("libra:a.py"));
     let replacing = put("ann", "a.py", 2, 60);
-    let refused = bench.code(replacing.clone());
-    assert_eq!(refused, RejectionCode::TooManyFileBytes);
+    bench.rejects(replacing.clone(), RejectionCode::TooManyFileBytes);
     bench.done(put("ann", "a.py", 1, 60));
-    bench.done(Kind::CancelBatch(CancelBatch { batch }));
+    bench.done(cancel_batch(batch));
     bench.done(replacing);
-}
-
-#[test]
-fn a_snapshot_has_batches_and_files() {
-    let mut bench = bench();
-    bench.done(put("ann", "a.py", 1, 5));
-    accepted(&mut bench, submit_file("libra:a.py"));
-    running(&mut bench);
-    let copy = Registry::restore(bench.registry.snapshot()).unwrap();
-    copy.check_invariants().unwrap();
-    assert_eq!(copy.state_hash(), bench.registry.state_hash());
-    assert_eq!(copy.live_batches().count(), 2);
-    assert_eq!(copy.queued_batches("default", Some("ann")), 1);
 }
 
 #[test]
@@ -507,30 +478,9 @@ fn nobody_knows_how_a_restored_batch_went_on() {
     let ended = running(&mut old);
     old.done(end(ended, "d", None));
     let started = running(&mut old);
-    let records = old.registry.snapshot().filter(|record| {
-        let entity = record.entity.as_ref().unwrap();
-        matches!(
-            entity,
-            Entity::Header(_) | Entity::Pool(_) | Entity::Batch(_)
-        )
-    });
-    let restore_id = || "r".to_owned();
+    let records: Vec<_> = old.registry.snapshot().collect();
     let mut new = bench();
-    new.done(Kind::RestoreBegin(RestoreBegin {
-        restore_id: restore_id(),
-        feature_level: old.registry.feature_level(),
-    }));
-    new.done(Kind::RestorePart(RestorePart {
-        restore_id: restore_id(),
-        position: 0,
-        records: records.collect(),
-    }));
-    new.done(Kind::RestoreEnd(RestoreEnd {
-        restore_id: restore_id(),
-        parts: 1,
-        seed: vec![9; 16],
-        ..RestoreEnd::default()
-    }));
+    restores::restore(&mut new, &records, restores::end(0));
     assert_eq!(state(&new, ended), (BatchState::Succeeded, ""));
     let unknown = (BatchState::Failed, "LIBRA_OUTCOME_UNKNOWN");
     assert_eq!(state(&new, started), unknown);
@@ -562,7 +512,7 @@ pub(super) fn random(step: &Move) -> Kind {
             let error = (step.pick > 20).then_some(ErrorClass::ProgramFailed);
             end(batch, process, error)
         }
-        72 if step.luck < 4 => Kind::CancelBatch(CancelBatch { batch }),
+        72 if step.luck < 4 => cancel_batch(batch),
         72 => Kind::TimeOut(TimeOut {
             batches: vec![batch, batch + 1],
             ..TimeOut::default()

@@ -10,6 +10,9 @@ use crate::Registry;
 
 pub(super) const SERVER: &str = "sc://spark:15002";
 
+/// A second server.
+pub(super) const OTHER: &str = "sc://other:15002";
+
 /// The term of all entries.
 pub(super) const TERM: u64 = 1;
 
@@ -114,6 +117,23 @@ impl Bench {
         self.refused(kind).code()
     }
 
+    #[track_caller]
+    pub(super) fn rejects(&mut self, kind: Kind, code: RejectionCode) {
+        assert_eq!(self.code(kind), code);
+    }
+
+    #[track_caller]
+    pub(super) fn rejects_at_limit(&mut self, kind: Kind, code: RejectionCode, limit: u64) {
+        let refusal = self.refused(kind);
+        assert_eq!((refusal.code(), refusal.limit), (code, limit));
+    }
+
+    pub(super) fn change_settings(&mut self, change: impl FnOnce(&mut Settings)) {
+        let mut settings = *self.registry.settings().unwrap();
+        change(&mut settings);
+        self.done(put_settings(settings, settings.version));
+    }
+
     /// Applies a command and returns whether it changed anything.
     pub(super) fn changed(&mut self, kind: Kind) -> bool {
         match self.done(kind) {
@@ -139,6 +159,17 @@ impl Bench {
     /// Submits a statement to session `a` and pool `default`.
     pub(super) fn run(&mut self, operation: &str) -> StatementRecord {
         self.submitted(submit("a", operation)).statement.unwrap()
+    }
+
+    /// Does [`Self::run`] for the operations `op-1` to `op-<count>`.
+    pub(super) fn run_many(&mut self, count: u32) {
+        for n in 1..=count {
+            self.run(&format!("op-{n}"));
+        }
+    }
+
+    pub(super) fn accept(&mut self, submit: Submit) -> StatementRecord {
+        self.submitted(Kind::Submit(submit)).statement.unwrap()
     }
 
     pub(super) fn session(&self, id: &str) -> &SessionRecord {
@@ -213,6 +244,19 @@ pub(super) fn pool(name: &str, max_running: u32) -> PoolRecord {
     }
 }
 
+pub(super) fn put_pool(pool: PoolRecord) -> Kind {
+    Kind::PutPool(PutPool {
+        pool: Some(pool),
+        ..PutPool::default()
+    })
+}
+
+pub(super) fn delete_pool(name: &str) -> Kind {
+    Kind::DeletePool(DeletePool {
+        name: name.to_owned(),
+    })
+}
+
 pub(super) fn create_session(session: &str, spark: &str) -> CreateSession {
     CreateSession {
         session_id: session.to_owned(),
@@ -227,6 +271,13 @@ pub(super) fn create_session(session: &str, spark: &str) -> CreateSession {
 
 pub(super) fn create(session: &str, spark: &str) -> Kind {
     Kind::CreateSession(create_session(session, spark))
+}
+
+pub(super) fn create_on(server: &str, session: &str, spark: &str) -> Kind {
+    Kind::CreateSession(CreateSession {
+        server: server.to_owned(),
+        ..create_session(session, spark)
+    })
 }
 
 pub(super) fn reopen(session: &str, spark: &str) -> Kind {
@@ -344,6 +395,13 @@ pub(super) fn ends_unknown(job: u64) -> Kind {
     })
 }
 
+pub(super) fn fails(job: u64, written: Written) -> Kind {
+    Kind::Finish(Finish {
+        written: written.into(),
+        ..finish(job, 1, StatementState::Failed)
+    })
+}
+
 pub(super) fn start(jobs: &[u64]) -> Kind {
     Kind::StartStatements(StartStatements {
         jobs: jobs.to_vec(),
@@ -363,4 +421,18 @@ pub(super) fn time_out(jobs: &[u64]) -> Kind {
 
 pub(super) fn cleanup_done(job: u64, epoch: u64) -> Kind {
     Kind::CleanupDone(CleanupDone { job, epoch })
+}
+
+pub(super) fn retire(jobs: &[u64]) -> Kind {
+    Kind::Retire(Retire {
+        jobs: jobs.to_vec(),
+        ..Retire::default()
+    })
+}
+
+pub(super) fn remove_server(id: &str, force: bool) -> Kind {
+    Kind::RemoveServer(RemoveServer {
+        id: id.to_owned(),
+        force,
+    })
 }

@@ -56,8 +56,7 @@ fn bench() -> Bench {
 impl Bench {
     fn forward(&mut self, session: &str, operation: &str, reattachable: bool) -> u64 {
         let submit = forwarded(session, operation, reattachable);
-        let submitted = self.submitted(Kind::Submit(submit));
-        submitted.statement.unwrap().job
+        self.accept(submit).job
     }
 }
 
@@ -126,9 +125,7 @@ fn a_client_that_cannot_come_back_is_not_waited_for() {
 #[test]
 fn a_node_that_is_given_up_has_lost_its_clients() {
     let mut bench = bench();
-    for id in [1, 2] {
-        bench.done(register(id, &format!("boot-{id}")));
-    }
+    bench.register(&[1, 2]);
     let jobs = [bench.forward("a", "1", true), bench.forward("b", "2", true)];
     bench.done(attend(jobs[1], 2, false));
     bench.done(down(1, "boot-1"));
@@ -146,11 +143,7 @@ fn a_query_that_spark_refused_is_kept_without_a_slot() {
         failed: Some(Box::new(error("TABLE_NOT_FOUND"))),
         ..forwarded("a", "2", true)
     };
-    let job = bench
-        .submitted(Kind::Submit(refused))
-        .statement
-        .unwrap()
-        .job;
+    let job = bench.accept(refused).job;
     assert_eq!(bench.state(job), StatementState::Failed);
     assert_eq!(bench.error_class(job), "TABLE_NOT_FOUND");
 }
@@ -158,13 +151,9 @@ fn a_query_that_spark_refused_is_kept_without_a_slot() {
 #[test]
 fn only_a_client_that_was_idle_for_long_makes_room() {
     let mut bench = bench();
-    let full = Settings {
-        client_sessions: 2,
-        ..settings(Mode::Shared, 1)
-    };
-    bench.done(put_settings(full, 1));
+    bench.change_settings(|it| it.client_sessions = 2);
     let next = || Kind::CreateSession(client_session("c", "spark-c"));
-    assert_eq!(bench.code(next()), RejectionCode::TooManyClientSessions);
+    bench.rejects(next(), RejectionCode::TooManyClientSessions);
     bench.now += 600_000;
     bench.forward("a", "1", true);
     bench.done(next());
@@ -213,11 +202,7 @@ fn has_started(job: u64) -> Kind {
 #[test]
 fn streaming_queries_run_beside_the_slots_and_have_a_limit_of_their_own() {
     let mut bench = bench();
-    let two = Settings {
-        streaming_queries: 2,
-        ..settings(Mode::Shared, 1)
-    };
-    bench.done(put_settings(two, 1));
+    bench.change_settings(|it| it.streaming_queries = 2);
     let start = |bench: &mut Bench, operation: &str| {
         let submitted = bench.submitted(starts_stream("a", operation));
         submitted.statement.unwrap().job
@@ -227,8 +212,10 @@ fn streaming_queries_run_beside_the_slots_and_have_a_limit_of_their_own() {
     for job in [streams[0], streams[1], running] {
         assert_eq!(bench.state(job), StatementState::Running);
     }
-    let refused = bench.code(starts_stream("b", "4"));
-    assert_eq!(refused, RejectionCode::TooManyStreamingQueries);
+    bench.rejects(
+        starts_stream("b", "4"),
+        RejectionCode::TooManyStreamingQueries,
+    );
     bench.done(ends(streams[0], StatementState::Succeeded));
     start(&mut bench, "5");
 }

@@ -19,33 +19,16 @@ fn closing_cancels_what_is_queued_and_asks_what_runs() {
     assert_eq!(bench.state(queued), StatementState::Cancelled);
     assert_eq!(bench.state(running), StatementState::Running);
     assert_eq!(bench.statement(running).cancel_requested_at_ms, 3_000);
-    assert_eq!(
-        bench.code(submit("a", "op-3")),
-        RejectionCode::SessionClosed
-    );
-    assert_eq!(bench.code(closed("a", 1)), RejectionCode::IllegalTransition);
+    bench.rejects(submit("a", "op-3"), RejectionCode::SessionClosed);
+    bench.rejects(closed("a", 1), RejectionCode::IllegalTransition);
     bench.done(ends(running, StatementState::Cancelled));
     assert_eq!(bench.state(running), StatementState::Cancelled);
-    assert_eq!(bench.code(closed("a", 2)), RejectionCode::StaleEpoch);
+    bench.rejects(closed("a", 2), RejectionCode::StaleEpoch);
     assert!(bench.changed(closed("a", 1)));
     assert!(!bench.changed(closed("a", 1)));
     assert_eq!(bench.session("a").closed_at_ms, 3_000);
     assert!(!bench.changed(close("a")), "closed already");
-    assert_eq!(bench.code(close("nobody")), RejectionCode::UnknownSession);
-}
-
-#[test]
-fn a_session_with_a_kept_slot_can_be_closed() {
-    let mut bench = Bench::with_open_session(1);
-    let job = bench.run("op-1").job;
-    bench.done(ends_unknown(job));
-    assert_eq!(
-        bench.code(closed("a", 1)),
-        RejectionCode::IllegalTransition,
-        "nobody closed it"
-    );
-    bench.done(close("a"));
-    assert!(bench.changed(closed("a", 1)));
+    bench.rejects(close("nobody"), RejectionCode::UnknownSession);
 }
 
 /// Tasks can outlive their Spark session. Then another user waits for the slot.
@@ -55,6 +38,8 @@ fn a_slot_stays_taken_until_its_tasks_are_gone_whatever_happens_to_the_session()
     let job = bench.run("op-1").job;
     bench.done(ends_unknown(job));
     assert!(bench.registry.keeps_slot(JobId(job)));
+    // Nobody has closed it yet.
+    bench.rejects(closed("a", 1), RejectionCode::IllegalTransition);
     bench.done(reset("a", 1, "spark-a", "spark-b"));
     bench.done(open("a", 1, "spark-b"));
     bench.done(close("a"));
@@ -95,7 +80,7 @@ fn an_idle_close_is_refused_once_something_happened() {
             ..CloseSession::default()
         })
     };
-    assert_eq!(bench.code(idle_close(999)), RejectionCode::NotIdle);
+    bench.rejects(idle_close(999), RejectionCode::NotIdle);
     let job = bench.run("op-1").job;
     assert_eq!(
         bench.code(idle_close(1_000)),

@@ -47,14 +47,12 @@ fn id(step: &Move) -> u64 {
 
 fn registers(step: &Move) -> Kind {
     let nobody = step.luck == 11;
-    Kind::RegisterNode(RegisterNode {
-        node: Some(NodeRecord {
-            feature_level: FEATURE_LEVEL + u32::from(step.luck % 3) / 2,
-            ..node(
-                if nobody { 0 } else { id(step) },
-                &format!("boot-{}", step.pick % 3),
-            )
-        }),
+    register_as(NodeRecord {
+        feature_level: FEATURE_LEVEL + u32::from(step.luck % 3) / 2,
+        ..node(
+            if nobody { 0 } else { id(step) },
+            &format!("boot-{}", step.pick % 3),
+        )
     })
 }
 

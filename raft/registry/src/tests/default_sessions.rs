@@ -12,9 +12,7 @@ const RESET: &str = "LIBRA_SESSION_RESET";
 
 fn bench(value: Sharing) -> Bench {
     let mut bench = Bench::new(Mode::Shared, 8);
-    let mut settings = *bench.registry.settings().unwrap();
-    settings.client_sessions = 2;
-    bench.done(put_settings(settings, settings.version));
+    bench.change_settings(|it| it.client_sessions = 2);
     bench.set_sharing("default", value);
     bench
 }
@@ -130,7 +128,7 @@ fn a_change_lets_accepted_statements_finish_and_admits_no_others() {
         let job = bench.begin_in_default("ann", "USE sales");
         bench.set_sharing("default", after);
         let late = to_default(before, "ann", "SELECT 1", 99);
-        assert_eq!(bench.code(late), RejectionCode::ModeShared);
+        bench.rejects(late, RejectionCode::ModeShared);
         assert_eq!(bench.reap(), [""; 0]);
         assert_eq!(bench.statement(job).cancel_requested_at_ms, 0);
         assert_eq!(bench.in_default("ann", "SELECT 1"), RESET);
@@ -146,14 +144,11 @@ fn a_change_lets_accepted_statements_finish_and_admits_no_others() {
 #[test]
 fn a_users_default_counts_as_a_client_session_and_idles_out() {
     let mut bench = bench(PerUser);
-    assert_eq!(
-        bench.code(create("default", "shared")),
-        RejectionCode::ModeShared
-    );
+    bench.rejects(create("default", "shared"), RejectionCode::ModeShared);
     assert_eq!(bench.in_default("ann", "USE sales"), "");
     assert_eq!(bench.in_default("bob", "SELECT 1"), "");
     let third = to_default(PerUser, "eve", "SELECT 1", 99);
-    assert_eq!(bench.code(third), RejectionCode::TooManyClientSessions);
+    bench.rejects(third, RejectionCode::TooManyClientSessions);
     bench.now += 5_000;
     assert_eq!(bench.reap(), ["default@ann", "default@bob"]);
     bench.now += 30 * 86_400_000;

@@ -51,10 +51,7 @@ fn demand_counts_what_may_start_and_what_holds_a_slot() {
     assert_eq!(bench.registry.demand(SERVER), demand(1, pools));
 
     bench.done(start(&[6]));
-    bench.done(Kind::Finish(Finish {
-        needs_cleanup: true,
-        ..finish(6, 1, StatementState::Failed)
-    }));
+    bench.done(ends_unknown(6));
     let pools = vec![pool("default", 1, 4, None), pool("narrow", 1, 1, Some(1))];
     let clean_ups_hold_slots = demand(2, pools);
     assert_eq!(bench.registry.demand(SERVER), clean_ups_hold_slots);
@@ -70,11 +67,7 @@ fn demand_counts_what_may_start_and_what_holds_a_slot() {
 #[test]
 fn servers_have_slots_of_their_own() {
     let mut bench = Bench::with_open_session(1);
-    let elsewhere = CreateSession {
-        server: "sc://b:1".to_owned(),
-        ..create_session("b", "spark-b")
-    };
-    bench.done(Kind::CreateSession(elsewhere));
+    bench.done(create_on("sc://b:1", "b", "spark-b"));
     bench.done(open("b", 1, "spark-b"));
     for (session, operation) in [("a", "1"), ("a", "2"), ("b", "3"), ("b", "4")] {
         bench.done(submit(session, operation));
@@ -95,10 +88,7 @@ fn a_backlog_is_what_waits_what_holds_and_what_ended_last() {
         bench.done(submit("a", operation));
     }
     bench.done(Kind::Submit(submit_to("a", "narrow", "elsewhere")));
-    bench.done(Kind::Finish(Finish {
-        needs_cleanup: true,
-        ..finish(1, 1, StatementState::Failed)
-    }));
+    bench.done(ends_unknown(1));
     bench.done(ends(2, StatementState::Succeeded));
     let place = bench.registry.queue_id(JobId(1)).unwrap();
     assert_eq!(

@@ -166,17 +166,12 @@ fn pools_settings_and_leaders_are_told() {
     assert_eq!(event_texts(&bench), ["pool default paused true made false"]);
     bench.done(pause("default", true));
     assert_eq!(event_texts(&bench), [""; 0]);
-    let put = Kind::PutPool(PutPool {
-        pool: Some(pool("p", 1)),
-        ..PutPool::default()
-    });
+    let put = put_pool(pool("p", 1));
     bench.done(put.clone());
     assert_eq!(event_texts(&bench), ["pool p paused false made true"]);
     bench.done(put);
     assert_eq!(event_texts(&bench), [""; 0], "as it was");
-    bench.done(Kind::DeletePool(DeletePool {
-        name: "p".to_owned(),
-    }));
+    bench.done(delete_pool("p"));
     assert_eq!(event_texts(&bench), ["pool p removed"]);
     bench.done(put_settings(settings(Mode::Isolated, 5), 1));
     assert_eq!(event_texts(&bench), ["settings 2"]);

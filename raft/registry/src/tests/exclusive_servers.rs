@@ -61,13 +61,6 @@ fn lost(id: &str, next: &str) -> Kind {
     })
 }
 
-fn remove(id: &str) -> Kind {
-    Kind::RemoveServer(RemoveServer {
-        id: id.to_owned(),
-        force: false,
-    })
-}
-
 fn bench() -> Bench {
     Bench::new(Mode::Isolated, 3)
 }
@@ -92,6 +85,15 @@ impl Bench {
     }
 }
 
+/// The session `a` is open on its server `x`.
+fn with_open_session() -> Bench {
+    let mut bench = bench();
+    bench.done(create_with("a", "x", "1g"));
+    bench.ready("x");
+    bench.done(open("a", 1, "spark-of-x"));
+    bench
+}
+
 #[test]
 fn a_session_takes_the_spare_that_has_its_settings_and_is_ready() {
     let mut bench = bench();
@@ -107,34 +109,30 @@ fn a_session_takes_the_spare_that_has_its_settings_and_is_ready() {
 }
 
 #[test]
-fn who_has_not_seen_the_last_change_changes_nothing() {
+fn rejects_a_change_with_a_stale_revision() {
     let mut bench = bench();
     bench.done(put(spare("s", "1g")));
     let seen = bench.server("s");
     bench.done(create_with("a", "own", "1g"));
-    let refused = bench.code(put(seen.clone()));
-    assert_eq!(refused, RejectionCode::StaleServer);
+    bench.rejects(put(seen.clone()), RejectionCode::StaleServer);
     let revision = seen.revision;
     let late = Kind::EndServer(EndServer {
         revision,
         ..end("s")
     });
-    assert_eq!(bench.code(late), RejectionCode::StaleServer);
+    bench.rejects(late, RejectionCode::StaleServer);
     // The server cannot be given to another session this way.
     let stolen = ServerRecord {
         session_id: "b".to_owned(),
         ..bench.server("s")
     };
-    assert_eq!(bench.code(put(stolen)), RejectionCode::StaleServer);
+    bench.rejects(put(stolen), RejectionCode::StaleServer);
 }
 
 #[test]
 fn a_server_ends_with_its_session_and_is_kept_until_it_is_gone() {
-    let mut bench = bench();
-    bench.done(create_with("a", "x", "1g"));
-    bench.ready("x");
-    bench.done(open("a", 1, "spark-of-x"));
-    assert_eq!(bench.code(remove("x")), RejectionCode::StaleServer);
+    let mut bench = with_open_session();
+    bench.rejects(remove_server("x", false), RejectionCode::StaleServer);
     bench.done(close("a"));
     assert_eq!(bench.server("x").session_id, "a", "it is still used");
     bench.done(closed("a", 1));
@@ -142,8 +140,8 @@ fn a_server_ends_with_its_session_and_is_kept_until_it_is_gone() {
     assert_eq!(ending.state(), ServerState::Ending);
     assert_eq!((ending.session_id.as_str(), ending.lost), ("", false));
     assert_eq!(bench.server_of("a"), "");
-    assert!(bench.changed(remove("x")));
-    assert!(!bench.changed(remove("x")));
+    assert!(bench.changed(remove_server("x", false)));
+    assert!(!bench.changed(remove_server("x", false)));
     // A server that was never launched leaves no record.
     bench.done(create_with("a", "y", "1g"));
     bench.done(close("a"));
@@ -152,10 +150,7 @@ fn a_server_ends_with_its_session_and_is_kept_until_it_is_gone() {
 
 #[test]
 fn a_lost_driver_ends_what_runs_and_its_session_continues_on_another_server() {
-    let mut bench = bench();
-    bench.done(create_with("a", "x", "1g"));
-    bench.ready("x");
-    bench.done(open("a", 1, "spark-of-x"));
+    let mut bench = with_open_session();
     let running = bench.run("op-1").job;
     bench.done(lost("x", "y"));
     assert_eq!(bench.error_class(running), "LIBRA_OUTCOME_UNKNOWN");
@@ -170,18 +165,14 @@ fn a_lost_driver_ends_what_runs_and_its_session_continues_on_another_server() {
     assert_eq!((next.session_id.as_str(), next.conf), ("a", conf("1g")));
     // The lost server counts as a session until it is removed.
     bench.done(create_with("b", "z", "1g"));
-    let refused = bench.code(create_with("c", "w", "1g"));
-    assert_eq!(refused, RejectionCode::TooManySessions);
-    bench.done(remove("x"));
+    bench.rejects(create_with("c", "w", "1g"), RejectionCode::TooManySessions);
+    bench.done(remove_server("x", false));
     bench.done(create_with("c", "w", "1g"));
 }
 
 #[test]
 fn a_closing_session_whose_driver_is_lost_is_closed() {
-    let mut bench = bench();
-    bench.done(create_with("a", "x", "1g"));
-    bench.ready("x");
-    bench.done(open("a", 1, "spark-of-x"));
+    let mut bench = with_open_session();
     bench.run("op-1");
     bench.done(close("a"));
     bench.done(lost("x", "y"));
@@ -204,10 +195,7 @@ fn a_launch_that_failed_fails_its_session_with_the_reason() {
 #[test]
 fn kept_slots_become_free_with_the_driver() {
     for end in [lost("x", "y"), Kind::EndServer(end("x"))] {
-        let mut bench = bench();
-        bench.done(create_with("a", "x", "1g"));
-        bench.ready("x");
-        bench.done(open("a", 1, "spark-of-x"));
+        let mut bench = with_open_session();
         let job = bench.run("op-1").job;
         bench.done(ends_unknown(job));
         assert_eq!(bench.registry.totals().cleanups, 1);

@@ -6,8 +6,6 @@ use libra_proto::registry::*;
 use super::bench::*;
 use super::events::event_texts;
 
-const OTHER: &str = "sc://other:15002";
-
 fn fixed(address: &str, slots: u32) -> ServerRecord {
     ServerRecord {
         slots,
@@ -30,21 +28,12 @@ pub(super) fn seed(servers: &[ServerRecord]) -> Kind {
     })
 }
 
-fn remove(id: &str, force: bool) -> Kind {
-    Kind::RemoveServer(RemoveServer {
-        id: id.to_owned(),
-        force,
-    })
-}
-
-fn at(server: &str, create: Kind) -> Kind {
-    let Kind::CreateSession(create) = create else {
-        panic!("{create:?}");
-    };
-    Kind::CreateSession(CreateSession {
-        server: server.to_owned(),
-        ..create
-    })
+/// The session `a` is open on the first server.
+fn with_two_servers() -> Bench {
+    let mut bench = Bench::new(Mode::Isolated, 3);
+    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 0)]));
+    bench.open("a", "spark-a");
+    bench
 }
 
 #[test]
@@ -58,12 +47,12 @@ fn servers_are_seeded_only_once() {
 }
 
 #[test]
-fn each_has_its_own_slots_or_those_of_the_settings() {
+fn a_server_has_its_own_slots_or_the_default() {
     let mut bench = Bench::new(Mode::Isolated, 3);
     bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 1)]));
     assert_eq!(bench.registry.demand(SERVER).slots, 3);
     assert_eq!(bench.registry.demand(OTHER).slots, 1);
-    bench.done(at(OTHER, create("a", "spark-a")));
+    bench.done(create_on(OTHER, "a", "spark-a"));
     bench.done(open("a", 1, "spark-a"));
     bench.done(submit("a", "op-1"));
     bench.done(submit("a", "op-2"));
@@ -78,40 +67,27 @@ fn each_has_its_own_slots_or_those_of_the_settings() {
 }
 
 #[test]
-fn a_drained_one_takes_no_new_sessions() {
-    let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 0)]));
-    bench.open("a", "spark-a");
+fn a_drained_server_takes_no_new_sessions() {
+    let mut bench = with_two_servers();
     bench.done(change(SERVER, None, Some(true)));
-    let refusal = bench.refused(create("b", "spark-b"));
-    assert_eq!(refusal.code(), RejectionCode::UnknownServer);
-    bench.done(at(OTHER, create("b", "spark-b")));
+    bench.rejects(create("b", "spark-b"), RejectionCode::UnknownServer);
+    bench.done(create_on(OTHER, "b", "spark-b"));
     bench.done(submit("a", "op-1"));
 }
 
 #[test]
-fn one_in_use_is_removed_by_force_only_and_the_last_one_never() {
-    let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 0)]));
-    bench.open("a", "spark-a");
-    let refusal = bench.refused(remove(SERVER, false));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::ServerInUse, 1)
-    );
-    bench.done(remove(SERVER, true));
+fn a_server_in_use_is_removed_only_by_force_and_the_last_never() {
+    let mut bench = with_two_servers();
+    bench.rejects_at_limit(remove_server(SERVER, false), RejectionCode::ServerInUse, 1);
+    bench.done(remove_server(SERVER, true));
     assert_eq!(bench.session("a").state(), SessionState::Failed);
-    let refusal = bench.refused(remove(OTHER, true));
-    assert_eq!(refusal.code(), RejectionCode::LastServer);
-    let refusal = bench.refused(change(SERVER, Some(1), None));
-    assert_eq!(refusal.code(), RejectionCode::UnknownServer);
+    bench.rejects(remove_server(OTHER, true), RejectionCode::LastServer);
+    bench.rejects(change(SERVER, Some(1), None), RejectionCode::UnknownServer);
 }
 
 #[test]
 fn an_idle_session_starts_anew_on_another() {
-    let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(SERVER, 0), fixed(OTHER, 0)]));
-    bench.open("a", "spark-a");
+    let mut bench = with_two_servers();
     bench.run("op-1");
     let relocate = Kind::RelocateSession(RelocateSession {
         session_id: "a".to_owned(),
@@ -119,8 +95,7 @@ fn an_idle_session_starts_anew_on_another() {
         server: OTHER.to_owned(),
         spark_session_id: "spark-b".to_owned(),
     });
-    let refusal = bench.refused(relocate.clone());
-    assert_eq!(refusal.code(), RejectionCode::NotIdle);
+    bench.rejects(relocate.clone(), RejectionCode::NotIdle);
     bench.done(ends(1, StatementState::Succeeded));
     bench.done(relocate);
     let session = bench.session("a");
@@ -138,7 +113,7 @@ fn a_group_with_addresses_has_its_own_servers_and_slots_until_it_is_removed() {
         server_group: name.clone(),
         ..fixed(OTHER, 0)
     }]);
-    assert_eq!(bench.code(add.clone()), RejectionCode::ServerGroupNotFound);
+    bench.rejects(add.clone(), RejectionCode::ServerGroupNotFound);
     bench.done(Kind::PutServerGroup(PutServerGroup {
         name: name.clone(),
         settings: Some(ServerGroupSettings {
@@ -151,11 +126,11 @@ fn a_group_with_addresses_has_its_own_servers_and_slots_until_it_is_removed() {
     bench.done(add);
     assert_eq!(bench.registry.demand(OTHER).slots, 7);
     assert_eq!(
-        bench.code(at(OTHER, create("a", "spark-a"))),
+        bench.code(create_on(OTHER, "a", "spark-a")),
         RejectionCode::UnknownServer,
         "the session is of the group `default`"
     );
-    assert_eq!(bench.code(remove(OTHER, true)), RejectionCode::LastServer);
+    bench.rejects(remove_server(OTHER, true), RejectionCode::LastServer);
     bench.done(Kind::RemoveServerGroup(RemoveServerGroup { name }));
     assert!(bench.registry.server(OTHER).is_none());
 }

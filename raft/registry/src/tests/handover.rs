@@ -24,9 +24,7 @@ fn answered(bench: &mut Bench, kind: command::Kind) -> (u64, u64) {
 #[test]
 fn running_statements_run_on_and_queued_ones_wait_on() {
     let mut bench = bench();
-    for n in 1..=3 {
-        bench.run(&format!("op-{n}"));
-    }
+    bench.run_many(3);
     bench.done(cancel(2));
     bench.done(down(1, "boot-1"));
     assert_eq!(
@@ -43,9 +41,9 @@ fn running_statements_run_on_and_queued_ones_wait_on() {
     assert_eq!(bench.eligible("default"), 1);
     assert_eq!(bench.registry.demand(SERVER).taken, 2);
     // A command of the old owner comes too late.
-    assert_eq!(
-        bench.code(ends(1, StatementState::Succeeded)),
-        RejectionCode::StaleEpoch
+    bench.rejects(
+        ends(1, StatementState::Succeeded),
+        RejectionCode::StaleEpoch,
     );
     bench.done(command::Kind::Finish(finish(
         1,
@@ -71,7 +69,7 @@ fn clean_ups_move_even_with_a_session_that_has_ended() {
     assert_eq!(owned, ["a"]);
     assert!(bench.changes.contains(&Change::Session(sid("a"))));
     assert_eq!(bench.session("a").state(), SessionState::Failed);
-    assert_eq!(bench.code(cleanup_done(1, 1)), RejectionCode::StaleEpoch);
+    bench.rejects(cleanup_done(1, 1), RejectionCode::StaleEpoch);
     bench.done(cleanup_done(1, 2));
     assert_eq!(bench.registry.demand(SERVER).taken, 0);
     // The session has no work left, so it stays.
@@ -80,7 +78,7 @@ fn clean_ups_move_even_with_a_session_that_has_ended() {
         (bench.session("a").owner_node, bench.session("a").epoch),
         (2, 2)
     );
-    assert_eq!(bench.code(move_to("a", 2, 3)), RejectionCode::SessionFailed);
+    bench.rejects(move_to("a", 2, 3), RejectionCode::SessionFailed);
 }
 
 #[test]
@@ -89,9 +87,9 @@ fn closing_sessions_are_closed_by_their_new_owner() {
     bench.done(close("a"));
     bench.done(down(1, "boot-1"));
     assert_eq!(bench.session("a").state(), SessionState::Closing);
-    assert_eq!(bench.code(closed("a", 1)), RejectionCode::StaleEpoch);
+    bench.rejects(closed("a", 1), RejectionCode::StaleEpoch);
     bench.done(closed("a", 2));
-    assert_eq!(bench.code(move_to("a", 2, 3)), RejectionCode::SessionClosed);
+    bench.rejects(move_to("a", 2, 3), RejectionCode::SessionClosed);
 }
 
 #[test]
@@ -99,20 +97,17 @@ fn a_session_moves_by_wish_and_once() {
     let mut bench = bench();
     assert_eq!(answered(&mut bench, move_to("a", 1, 3)), (3, 2));
     assert!(bench.changes.contains(&Change::Session(sid("a"))));
-    assert_eq!(bench.code(move_to("a", 1, 3)), RejectionCode::StaleEpoch);
+    bench.rejects(move_to("a", 1, 3), RejectionCode::StaleEpoch);
     assert_eq!(
         answered(&mut bench, move_to("a", 2, 3)),
         (3, 2),
         "it is there"
     );
     assert_eq!(bench.changes, []);
-    assert_eq!(bench.code(move_to("a", 2, 9)), RejectionCode::UnknownNode);
+    bench.rejects(move_to("a", 2, 9), RejectionCode::UnknownNode);
     bench.done(drain(2, true));
-    assert_eq!(bench.code(move_to("a", 2, 2)), RejectionCode::NoNode);
-    assert_eq!(
-        bench.code(move_to("b", 2, 1)),
-        RejectionCode::UnknownSession
-    );
+    bench.rejects(move_to("a", 2, 2), RejectionCode::NoNode);
+    bench.rejects(move_to("b", 2, 1), RejectionCode::UnknownSession);
 }
 
 #[test]
@@ -131,14 +126,8 @@ fn a_session_moves_by_itself_only_to_even_things_out() {
 #[test]
 fn replicas_are_chosen_at_the_start_and_anew_with_a_move() {
     let mut bench = bench();
-    let wanted = Settings {
-        result_replicas: 2,
-        ..settings(Mode::Isolated, 2)
-    };
-    bench.done(put_settings(wanted, 1));
-    for n in 1..=3 {
-        bench.run(&format!("op-{n}"));
-    }
+    bench.change_settings(|it| it.result_replicas = 2);
+    bench.run_many(3);
     let replicas = |bench: &Bench, job| bench.statement(job).replicas.clone();
     assert_eq!(replicas(&bench, 1), [1, 3]);
     assert_eq!(replicas(&bench, 2), [1, 2]);

@@ -13,11 +13,9 @@ use crate::{FEATURE_LEVEL, Registry, RestoreError};
 const NEXT_LEVEL: u32 = FEATURE_LEVEL + 1;
 
 fn register_at(id: u64, feature_level: u32) -> Kind {
-    Kind::RegisterNode(RegisterNode {
-        node: Some(NodeRecord {
-            feature_level,
-            ..node(id, "boot")
-        }),
+    register_as(NodeRecord {
+        feature_level,
+        ..node(id, "boot")
     })
 }
 

@@ -8,15 +8,13 @@ use super::bench::*;
 /// One slot, and half of each limit for one user.
 fn bench(mode: Mode) -> Bench {
     let mut bench = Bench::new(mode, 1);
-    let halves = Settings {
-        max_sessions: 4,
-        client_sessions: 4,
-        max_queued: 6,
-        streaming_queries: 2,
-        user_share: 500,
-        ..settings(mode, 1)
-    };
-    bench.done(put_settings(halves, 1));
+    bench.change_settings(|it| {
+        it.max_sessions = 4;
+        it.client_sessions = 4;
+        it.max_queued = 6;
+        it.streaming_queries = 2;
+        it.user_share = 500;
+    });
     bench
 }
 

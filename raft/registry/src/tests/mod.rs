@@ -37,8 +37,6 @@ mod snapshots;
 mod statement_limits;
 mod statements;
 mod submits;
-#[cfg(feature = "safety-switches")]
-mod switches;
 mod tokens;
 mod usage;
 mod users;

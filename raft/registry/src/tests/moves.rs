@@ -319,13 +319,8 @@ impl Move {
 
     fn pools(&self) -> Kind {
         match self.pick % 3 {
-            0 => Kind::DeletePool(DeletePool {
-                name: "narrow".to_owned(),
-            }),
-            1 => Kind::PutPool(PutPool {
-                pool: Some(pool("narrow", u32::from(self.who))),
-                ..PutPool::default()
-            }),
+            0 => delete_pool("narrow"),
+            1 => put_pool(pool("narrow", u32::from(self.who))),
             _ => Kind::SeedPools(SeedPools {
                 pools: vec![pool("narrow", 1), pool("default", 0)],
             }),

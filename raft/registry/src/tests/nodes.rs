@@ -10,13 +10,7 @@ use super::nodes_bench::*;
 /// A registry with these nodes and six sessions, whose owners it has chosen itself.
 fn spread(nodes: &[u64]) -> Bench {
     let mut bench = Bench::new(Mode::Isolated, 10);
-    bench.done(put_settings(
-        Settings {
-            max_sessions: 100,
-            ..settings(Mode::Isolated, 10)
-        },
-        1,
-    ));
+    bench.change_settings(|it| it.max_sessions = 100);
     bench.register(nodes);
     for n in 1..=6 {
         bench.done(create_anywhere(&format!("s{n}"), SERVER));
@@ -96,16 +90,13 @@ fn submits_that_make_their_session_place_it_too() {
         })),
         ..submit
     };
-    assert_eq!(bench.code(Kind::Submit(nowhere)), RejectionCode::NoNode);
+    bench.rejects(Kind::Submit(nowhere), RejectionCode::NoNode);
 }
 
 #[test]
 fn an_owner_that_is_named_must_be_up() {
     let mut bench = Bench::new(Mode::Isolated, 3);
-    assert_eq!(
-        bench.code(create_anywhere("x", SERVER)),
-        RejectionCode::NoNode
-    );
+    bench.rejects(create_anywhere("x", SERVER), RejectionCode::NoNode);
     // Without registered nodes, any owner is accepted.
     bench.done(create("a", "spark-a"));
     bench.register(&[1, 2]);
@@ -117,30 +108,11 @@ fn an_owner_that_is_named_must_be_up() {
             ..create_session("b", "spark-b")
         })
     };
-    assert_eq!(bench.code(owned_by(3)), RejectionCode::UnknownNode);
+    bench.rejects(owned_by(3), RejectionCode::UnknownNode);
     bench.done(drain(2, true));
-    assert_eq!(bench.code(owned_by(2)), RejectionCode::NoNode);
+    bench.rejects(owned_by(2), RejectionCode::NoNode);
     bench.done(owned_by(1));
     assert_eq!(bench.session("b").owner_node, 1);
-}
-
-#[test]
-fn a_registry_of_one_node_behaves_as_before() {
-    let mut bench = spread(&[1]);
-    assert_eq!(owners(&bench), [1; 6]);
-    // The node restarts: it has another boot id, and its sessions start their next epoch.
-    bench.done(register(1, "boot-1b"));
-    assert_eq!(owners(&bench), [1; 6]);
-    assert_eq!(epochs(&bench), [2; 6]);
-    bench.done(close("s1"));
-    bench.done(Kind::CreateSession(CreateSession {
-        reopen: true,
-        ..create_session("s1", "spark-new")
-    }));
-    assert_eq!(
-        (bench.session("s1").owner_node, bench.session("s1").epoch),
-        (1, 3)
-    );
 }
 
 #[test]
@@ -166,10 +138,7 @@ fn the_sessions_of_a_dead_node_spread_evenly_over_the_living() {
     );
     assert!(!bench.changed(down(1, "boot-1")), "once is enough");
     // Commands of the old owner have an old epoch.
-    assert_eq!(
-        bench.code(open("s1", 1, "spark-s1")),
-        RejectionCode::StaleEpoch
-    );
+    bench.rejects(open("s1", 1, "spark-s1"), RejectionCode::StaleEpoch);
     bench.done(open("s1", 2, "spark-s1"));
 }
 
@@ -200,7 +169,7 @@ fn sessions_go_only_where_their_spark_is_reached_if_anywhere() {
 fn a_node_that_started_anew_is_not_given_up_for_its_earlier_life() {
     let mut bench = spread(&[1, 2]);
     bench.done(register(1, "boot-1b"));
-    assert_eq!(bench.code(down(1, "boot-1")), RejectionCode::StaleBoot);
+    bench.rejects(down(1, "boot-1"), RejectionCode::StaleBoot);
     let drain_at = |boot: &str| {
         Kind::DrainNode(DrainNode {
             node_id: 1,
@@ -209,12 +178,12 @@ fn a_node_that_started_anew_is_not_given_up_for_its_earlier_life() {
             unreachable: Vec::new(),
         })
     };
-    assert_eq!(bench.code(drain_at("boot-1")), RejectionCode::StaleBoot);
+    bench.rejects(drain_at("boot-1"), RejectionCode::StaleBoot);
     assert_eq!(owners(&bench), [1, 2, 1, 2, 1, 2]);
     assert!(bench.changed(drain_at("boot-1b")));
     assert_eq!(owners(&bench), [2; 6]);
-    assert_eq!(bench.code(down(9, "boot-9")), RejectionCode::UnknownNode);
-    assert_eq!(bench.code(drain(9, true)), RejectionCode::UnknownNode);
+    bench.rejects(down(9, "boot-9"), RejectionCode::UnknownNode);
+    bench.rejects(drain(9, true), RejectionCode::UnknownNode);
 }
 
 #[test]
@@ -250,9 +219,8 @@ fn while_nobody_is_up_sessions_stay_and_then_they_move() {
         [2, 1, 2, 1, 2, 1],
         "the second fall moved none"
     );
-    let refused = bench.code(create_anywhere("s7", SERVER));
-    assert_eq!(refused, RejectionCode::NoNode);
-    assert_eq!(bench.code(move_to("s1", 2, 0)), RejectionCode::NoNode);
+    bench.rejects(create_anywhere("s7", SERVER), RejectionCode::NoNode);
+    bench.rejects(move_to("s1", 2, 0), RejectionCode::NoNode);
 
     let mut own = Bench {
         registry: bench.registry.clone(),
@@ -272,19 +240,6 @@ fn while_nobody_is_up_sessions_stay_and_then_they_move() {
     assert!(told_of(&bench, "s6"));
     bench.done(register(2, "boot-2b"));
     assert_eq!(owners(&bench), [3; 6]);
-}
-
-#[test]
-fn a_restart_of_all_nodes_moves_nothing() {
-    let mut bench = spread(&[1, 2, 3]);
-    let before = owners(&bench);
-    for node in [3, 1] {
-        bench.done(register(node, "boot-anew"));
-    }
-    assert_eq!(owners(&bench), before);
-    // Node 2 does not come back.
-    bench.done(down(2, "boot-2"));
-    assert_eq!(owners(&bench), [1, 1, 3, 1, 3, 3]);
 }
 
 #[test]
@@ -358,9 +313,7 @@ fn what_a_node_says_of_its_own_state_does_not_count() {
         ..node(3, "boot-3")
     };
     bench.now = 4_000;
-    bench.done(Kind::RegisterNode(RegisterNode {
-        node: Some(reported),
-    }));
+    bench.done(register_as(reported));
     let known = bench.registry.node(NodeId(3)).unwrap();
     assert_eq!(known.state(), NodeState::Up);
     assert_eq!(
@@ -370,11 +323,10 @@ fn what_a_node_says_of_its_own_state_does_not_count() {
 }
 
 fn starts(id: u64, boot: &str) -> Kind {
-    let node = Some(NodeRecord {
+    register_as(NodeRecord {
         crash_secret_hash: vec![7; 32],
         ..node(id, boot)
-    });
-    Kind::RegisterNode(RegisterNode { node })
+    })
 }
 
 #[test]

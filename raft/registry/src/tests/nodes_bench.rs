@@ -18,9 +18,11 @@ pub(super) fn node(id: u64, boot: &str) -> NodeRecord {
 }
 
 pub(super) fn register(id: u64, boot: &str) -> Kind {
-    Kind::RegisterNode(RegisterNode {
-        node: Some(node(id, boot)),
-    })
+    register_as(node(id, boot))
+}
+
+pub(super) fn register_as(node: NodeRecord) -> Kind {
+    Kind::RegisterNode(RegisterNode { node: Some(node) })
 }
 
 pub(super) fn down(id: u64, boot: &str) -> Kind {

@@ -12,13 +12,6 @@ pub(super) fn pause(pool: &str, paused: bool) -> Kind {
     })
 }
 
-fn put(name: &str, max_running: u32) -> Kind {
-    Kind::PutPool(PutPool {
-        pool: Some(pool(name, max_running)),
-        ..PutPool::default()
-    })
-}
-
 fn is_paused(bench: &Bench, pool: &str) -> bool {
     bench.registry.pool(pool).unwrap().paused
 }
@@ -46,10 +39,7 @@ fn a_paused_pool_starts_nothing_and_goes_on_to_queue() {
     assert!(bench.changed(pause("default", false)));
     assert_eq!(bench.eligible("default"), 1);
     assert_eq!(bench.jobs(start(&[2])), [2]);
-    assert_eq!(
-        bench.code(pause("nowhere", true)),
-        RejectionCode::UnknownPool
-    );
+    bench.rejects(pause("nowhere", true), RejectionCode::UnknownPool);
 }
 
 #[test]
@@ -66,32 +56,27 @@ fn what_a_paused_pool_queues_counts_and_can_be_cancelled() {
 fn setting_a_pool_anew_does_not_wake_it() {
     let mut bench = Bench::with_open_session(3);
     bench.done(pause("narrow", true));
-    bench.done(put("narrow", 7));
+    bench.done(put_pool(pool("narrow", 7)));
     assert!(is_paused(&bench, "narrow"));
     assert_eq!(bench.registry.pool("narrow").unwrap().max_running, 7);
     bench.done(Kind::SeedPools(SeedPools {
         pools: vec![pool("narrow", 1)],
     }));
     assert!(is_paused(&bench, "narrow"));
-    bench.done(put("new", 0));
+    bench.done(put_pool(pool("new", 0)));
     assert!(!is_paused(&bench, "new"));
     let sleeping = PoolRecord {
         paused: true,
         ..pool("new", 0)
     };
-    bench.done(Kind::PutPool(PutPool {
-        pool: Some(sleeping),
-        ..PutPool::default()
-    }));
+    bench.done(put_pool(sleeping));
     assert!(!is_paused(&bench, "new"), "nor put it to sleep");
 }
 
 #[test]
 fn a_batch_cancels_what_is_active_and_passes_over_the_rest() {
     let mut bench = Bench::with_open_session(2);
-    for n in 1..=4 {
-        bench.run(&format!("op-{n}"));
-    }
+    bench.run_many(4);
     bench.done(ends(1, StatementState::Succeeded));
     let batch = Kind::CancelStatements(CancelStatements {
         jobs: vec![1, 2, 3, 99],

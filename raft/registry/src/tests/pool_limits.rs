@@ -1,22 +1,16 @@
 //! A pool's `maxRunning` with several servers.
 
 use libra_proto::registry::StatementState::{Queued, Running, Succeeded};
-use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
 use crate::WaitReason;
 
-const OTHER: &str = "sc://other:15002";
-
 /// Session `a` on [`SERVER`], and session `b` on [`OTHER`]. Each server has two slots.
 fn bench() -> Bench {
     let mut bench = Bench::with_open_session(2);
-    bench.done(Kind::CreateSession(CreateSession {
-        server: OTHER.to_owned(),
-        ..create_session("b", "spark-b")
-    }));
+    bench.done(create_on(OTHER, "b", "spark-b"));
     bench.done(open("b", 1, "spark-b"));
     bench
 }
@@ -25,8 +19,8 @@ impl Bench {
     /// Submits a statement to the pool `narrow`, and returns its state.
     fn in_narrow(&mut self, session: &str) -> StatementState {
         let operation = format!("op-{}", self.registry.applied_index());
-        let submit = Kind::Submit(submit_to(session, "narrow", &operation));
-        self.submitted(submit).statement.unwrap().state()
+        self.accept(submit_to(session, "narrow", &operation))
+            .state()
     }
 
     /// How many statements of `narrow` the arbiters of [`SERVER`] and [`OTHER`] may start.
@@ -43,10 +37,7 @@ impl Bench {
     fn change_narrow(&mut self, max_running: u32, order: SchedulingMode) {
         let mut pool = pool("narrow", max_running);
         pool.set_scheduling_mode(order);
-        self.done(Kind::PutPool(PutPool {
-            pool: Some(pool),
-            ..PutPool::default()
-        }));
+        self.done(put_pool(pool));
     }
 }
 

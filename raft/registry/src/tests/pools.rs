@@ -5,20 +5,7 @@ use libra_proto::registry::*;
 use libra_proto::types::{Change, NodeId};
 
 use super::bench::*;
-use crate::FEATURE_LEVEL;
-
-fn put(pool: PoolRecord) -> Kind {
-    Kind::PutPool(PutPool {
-        pool: Some(pool),
-        ..PutPool::default()
-    })
-}
-
-fn delete(name: &str) -> Kind {
-    Kind::DeletePool(DeletePool {
-        name: name.to_owned(),
-    })
-}
+use super::nodes_bench::{node, register_as};
 
 #[test]
 fn seeding_leaves_what_is_there() {
@@ -37,9 +24,9 @@ fn seeding_leaves_what_is_there() {
     assert_eq!(bench.registry.pool("default").unwrap().weight, 2);
     assert!(!bench.changed(Kind::SeedPools(SeedPools { pools: seeds })));
     let half = vec![pool("fine", 0), pool("", 0)];
-    assert_eq!(
-        bench.code(Kind::SeedPools(SeedPools { pools: half })),
-        RejectionCode::Malformed
+    bench.rejects(
+        Kind::SeedPools(SeedPools { pools: half }),
+        RejectionCode::Malformed,
     );
     assert_eq!(bench.registry.pools().count(), 3);
 }
@@ -47,7 +34,7 @@ fn seeding_leaves_what_is_there() {
 #[test]
 fn pools_are_replaced_and_deleted_when_unused() {
     let mut bench = Bench::with_open_session(1);
-    bench.done(put(PoolRecord {
+    bench.done(put_pool(PoolRecord {
         weight: 7,
         ..pool("narrow", 0)
     }));
@@ -63,16 +50,19 @@ fn pools_are_replaced_and_deleted_when_unused() {
         },
         pool("", 0),
     ] {
-        assert_eq!(bench.code(put(bad)), RejectionCode::Malformed);
+        bench.rejects(put_pool(bad), RejectionCode::Malformed);
     }
-    assert_eq!(bench.code(delete("default")), RejectionCode::PoolProtected);
-    assert_eq!(bench.refused(delete("x")).allowed, ["default", "narrow"]);
+    bench.rejects(delete_pool("default"), RejectionCode::PoolProtected);
+    assert_eq!(
+        bench.refused(delete_pool("x")).allowed,
+        ["default", "narrow"]
+    );
     bench.done(Kind::Submit(submit_to("a", "narrow", "op-1")));
     assert_eq!(bench.registry.pool_load("narrow").running, 1);
-    assert_eq!(bench.code(delete("narrow")), RejectionCode::PoolInUse);
+    bench.rejects(delete_pool("narrow"), RejectionCode::PoolInUse);
     bench.done(ends(1, StatementState::Succeeded));
-    assert!(bench.changed(delete("narrow")));
-    assert_eq!(bench.code(delete("narrow")), RejectionCode::UnknownPool);
+    assert!(bench.changed(delete_pool("narrow")));
+    bench.rejects(delete_pool("narrow"), RejectionCode::UnknownPool);
 }
 
 #[test]
@@ -82,20 +72,20 @@ fn settings_are_seeded_once_and_replaced_by_version() {
         ..Bench::default()
     };
     assert_eq!(bench.registry.settings(), None);
-    assert_eq!(
-        bench.code(put_settings(settings(Mode::Unspecified, 1), 0)),
-        RejectionCode::Malformed
+    bench.rejects(
+        put_settings(settings(Mode::Unspecified, 1), 0),
+        RejectionCode::Malformed,
     );
-    assert_eq!(
-        bench.code(put_settings(settings(Mode::Shared, 0), 0)),
-        RejectionCode::Malformed
+    bench.rejects(
+        put_settings(settings(Mode::Shared, 0), 0),
+        RejectionCode::Malformed,
     );
     bench.done(put_settings(settings(Mode::Shared, 4), 0));
     assert_eq!(bench.registry.settings().unwrap().version, 1);
-    let refusal = bench.refused(put_settings(settings(Mode::Shared, 5), 0));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::SettingsVersion, 1)
+    bench.rejects_at_limit(
+        put_settings(settings(Mode::Shared, 5), 0),
+        RejectionCode::SettingsVersion,
+        1,
     );
     let applied::Result::Settings(now) = bench.done(put_settings(settings(Mode::Shared, 5), 1))
     else {
@@ -110,8 +100,7 @@ fn another_mode_closes_the_sessions_of_the_one_before() {
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.open("a", "spark-a");
     bench.done(create("b", "spark-b"));
-    bench.run("op-1");
-    bench.run("op-2");
+    bench.run_many(2);
     bench.done(put_settings(settings(Mode::Shared, 1), 1));
     assert_eq!(bench.session("a").state(), SessionState::Closing);
     assert_eq!(
@@ -129,20 +118,15 @@ fn another_mode_closes_the_sessions_of_the_one_before() {
 }
 
 #[test]
-fn nodes_are_known_by_their_newest_word() {
+fn only_a_new_boot_id_renews_a_registration() {
     let mut bench = Bench {
         now: 5,
         ..Bench::default()
     };
     let node = |boot: &str| {
-        Kind::RegisterNode(RegisterNode {
-            node: Some(NodeRecord {
-                node_id: 2,
-                boot_id: boot.to_owned(),
-                registered_at_ms: 77,
-                feature_level: FEATURE_LEVEL,
-                ..NodeRecord::default()
-            }),
+        register_as(NodeRecord {
+            registered_at_ms: 77,
+            ..node(2, boot)
         })
     };
     assert!(bench.changed(node("boot-1")));
@@ -151,10 +135,8 @@ fn nodes_are_known_by_their_newest_word() {
     assert_eq!(bench.registry.node(NodeId(2)).unwrap().registered_at_ms, 5);
     assert!(bench.changed(node("boot-2")));
     assert_eq!(bench.registry.node(NodeId(2)).unwrap().registered_at_ms, 9);
-    let nobody = Kind::RegisterNode(RegisterNode {
-        node: Some(NodeRecord::default()),
-    });
-    assert_eq!(bench.code(nobody), RejectionCode::Malformed);
+    let nobody = register_as(NodeRecord::default());
+    bench.rejects(nobody, RejectionCode::Malformed);
 }
 
 #[test]

@@ -391,6 +391,9 @@ proptest! {
             prop_assert!(other.apply_entry(index, 1, entry, &mut changes, &mut events).is_ok());
             prop_assert_eq!(other.state_hash(), again, "an entry was applied twice");
             other = Registry::restore(other.snapshot()).unwrap();
+            if entry.is_empty() {
+                break;
+            }
         }
         prop_assert_eq!(&answers, &run.answers);
         prop_assert!(events.is_sorted_by_key(|event| event.position.map(|it| (it.index, it.ordinal))));

@@ -53,19 +53,10 @@ fn the_owner_names_other_replicas() {
     ] {
         assert_eq!(bench.code(put_replicas(1, 1, &list)), code, "{list:?}");
     }
-    assert_eq!(
-        bench.code(put_replicas(1, 2, &[1])),
-        RejectionCode::StaleEpoch
-    );
-    assert_eq!(
-        bench.code(put_replicas(9, 1, &[1])),
-        RejectionCode::UnknownJob
-    );
+    bench.rejects(put_replicas(1, 2, &[1]), RejectionCode::StaleEpoch);
+    bench.rejects(put_replicas(9, 1, &[1]), RejectionCode::UnknownJob);
     bench.done(ends(1, StatementState::Succeeded));
-    assert_eq!(
-        bench.code(put_replicas(1, 1, &[1])),
-        RejectionCode::AlreadyEnded
-    );
+    bench.rejects(put_replicas(1, 1, &[1]), RejectionCode::AlreadyEnded);
 }
 
 #[test]
@@ -74,19 +65,13 @@ fn statements_that_wait_have_no_replicas_yet() {
     bench.run("op-2");
     bench.run("op-3");
     assert_eq!(bench.state(3), StatementState::Queued);
-    assert_eq!(
-        bench.code(put_replicas(3, 1, &[1])),
-        RejectionCode::IllegalTransition
-    );
+    bench.rejects(put_replicas(3, 1, &[1]), RejectionCode::IllegalTransition);
 }
 
 #[test]
 fn holders_follow_the_copies_of_a_sealed_result() {
     let mut bench = bench();
-    assert_eq!(
-        bench.code(put_holders(1, HASH, &[1])),
-        RejectionCode::IllegalTransition
-    );
+    bench.rejects(put_holders(1, HASH, &[1]), RejectionCode::IllegalTransition);
     bench.done(Kind::Finish(succeeds(&[1, 2])));
     assert_eq!(
         (held(&bench, 1), held(&bench, 2), held(&bench, 3)),
@@ -102,24 +87,15 @@ fn holders_follow_the_copies_of_a_sealed_result() {
     // The owner got no answer to its commit, and repeats it.
     assert!(!bench.changed(Kind::Finish(succeeds(&[1, 2]))));
     assert_eq!(held(&bench, 3), [1]);
-    assert_eq!(
-        bench.code(put_holders(1, HASH + 1, &[1])),
-        RejectionCode::IllegalTransition
+    bench.rejects(
+        put_holders(1, HASH + 1, &[1]),
+        RejectionCode::IllegalTransition,
     );
-    assert_eq!(
-        bench.code(put_holders(2, HASH, &[1])),
-        RejectionCode::UnknownJob
-    );
+    bench.rejects(put_holders(2, HASH, &[1]), RejectionCode::UnknownJob);
     for list in [vec![], vec![0], vec![2, 2]] {
-        assert_eq!(
-            bench.code(put_holders(1, HASH, &list)),
-            RejectionCode::Malformed
-        );
+        bench.rejects(put_holders(1, HASH, &list), RejectionCode::Malformed);
     }
-    bench.done(Kind::Retire(Retire {
-        jobs: vec![1],
-        ..Retire::default()
-    }));
+    bench.done(retire(&[1]));
     assert_eq!(held(&bench, 3), [0_u64; 0]);
 }
 
@@ -136,10 +112,7 @@ fn small_results_have_room_until_there_are_too_many() {
     assert!(room(&bench, MAX_INLINE_BYTES - 100) && !room(&bench, MAX_INLINE_BYTES - 99));
     // The result has no file, so there is nothing to copy.
     assert_eq!(bench.registry.under_replicated(JobId(0), 10, 10).found, []);
-    bench.done(Kind::Retire(Retire {
-        jobs: vec![1],
-        ..Retire::default()
-    }));
+    bench.done(retire(&[1]));
     assert!(room(&bench, MAX_INLINE_BYTES));
 }
 
@@ -167,7 +140,7 @@ fn a_removed_node_stays_named_and_out_of_reach() {
         store_uuid: "another".to_owned(),
         ..node(2, "boot-2b")
     };
-    bench.done(Kind::RegisterNode(RegisterNode { node: Some(wiped) }));
+    bench.done(register_as(wiped));
     assert_eq!(reach(&bench), [1], "its copy went with its store");
 }
 
@@ -175,11 +148,7 @@ fn a_removed_node_stays_named_and_out_of_reach() {
 fn results_on_too_few_nodes_are_found_in_turn() {
     let mut bench = Bench::new(Mode::Isolated, 9);
     bench.register(&[1, 2, 3]);
-    let two = Settings {
-        result_replicas: 2,
-        ..settings(Mode::Isolated, 9)
-    };
-    bench.done(put_settings(two, 1));
+    bench.change_settings(|it| it.result_replicas = 2);
     bench.open("a", "spark-a");
     let held_by: [&[u64]; 5] = [&[1], &[1, 2], &[3], &[2], &[1, 3]];
     for (job, nodes) in (1..).zip(held_by) {
@@ -233,9 +202,9 @@ fn who_could_not_store_a_result_is_noted_with_the_move() {
             .contains(&Change::Statement(JobId(1), sid("a")))
     );
     // These moves fail or change nothing, so nothing is recorded.
-    assert_eq!(bench.code(give(1, 3, 1)), RejectionCode::StaleEpoch);
+    bench.rejects(give(1, 3, 1), RejectionCode::StaleEpoch);
     bench.done(down(3, "boot-3"));
-    assert_eq!(bench.code(give(2, 3, 1)), RejectionCode::NoNode);
+    bench.rejects(give(2, 3, 1), RejectionCode::NoNode);
     bench.done(give(2, 2, 1));
     assert_eq!(noted(&bench, 1), [1]);
     bench.done(give(2, 1, 1));

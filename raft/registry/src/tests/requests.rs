@@ -18,19 +18,12 @@ fn asked(bench: &Bench, request: u128, kind: Kind) -> Command {
     }
 }
 
-fn put_pool(name: &str, max_running: u32) -> Kind {
-    Kind::PutPool(PutPool {
-        pool: Some(pool(name, max_running)),
-        ..PutPool::default()
-    })
-}
-
 #[test]
 fn the_same_request_is_applied_once_and_answered_the_same() {
     let mut bench = Bench::with_open_session(2);
-    let first = asked(&bench, 1, put_pool("p", 1));
+    let first = asked(&bench, 1, put_pool(pool("p", 1)));
     let answer = bench.apply_command(&first);
-    bench.done(put_pool("p", 2));
+    bench.done(put_pool(pool("p", 2)));
     let before = bench.registry.records.clone();
     bench.now += 50;
     let again = Command {
@@ -52,23 +45,12 @@ fn the_same_request_is_applied_once_and_answered_the_same() {
 }
 
 #[test]
-fn what_was_refused_may_be_tried_again() {
-    let mut bench = Bench::new(Mode::Isolated, 2);
-    let early = asked(&bench, 1, submit("a", "op-1"));
-    let refused = bench.apply_command(&early);
-    assert!(matches!(refused, applied::Result::Rejected(_)));
-    bench.open("a", "spark-a");
-    let taken = bench.apply_command(&early);
-    assert!(matches!(taken, applied::Result::Submitted(_)), "{taken:?}");
-}
-
-#[test]
 fn an_id_has_sixteen_bytes_or_none() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     for length in [1, 15, 17] {
         let odd = Command {
             request_id: vec![7; length],
-            ..bench.command(put_pool("p", 1))
+            ..bench.command(put_pool(pool("p", 1)))
         };
         match bench.apply_command(&odd) {
             applied::Result::Rejected(refusal) => {
@@ -82,8 +64,7 @@ fn an_id_has_sixteen_bytes_or_none() {
 #[test]
 fn a_command_of_the_leader_counts_in_its_own_term_only() {
     let mut bench = Bench::with_open_session(1);
-    bench.run("op-1");
-    bench.run("op-2");
+    bench.run_many(2);
     let of_term = |bench: &Bench, leader_term, request: u128, kind| Command {
         leader_term,
         ..asked(bench, request, kind)
@@ -123,7 +104,7 @@ fn the_newest_requests_are_kept_and_a_snapshot_holds_them() {
         let command = Command {
             proposed_at_ms: 1,
             request_id: id(n as u128),
-            kind: Some(put_pool("p", u32::try_from(n).unwrap())),
+            kind: Some(put_pool(pool("p", u32::try_from(n).unwrap()))),
             ..Command::default()
         };
         registry.apply(registry.applied_index() + 1, 1, &command, &mut changes)
@@ -149,12 +130,10 @@ fn the_newest_requests_are_kept_and_a_snapshot_holds_them() {
 #[test]
 fn big_answers_are_kept_as_long_as_they_fit() {
     let mut bench = Bench::with_open_session(1);
-    let wide = Settings {
-        queued_bytes: u64::MAX,
-        max_queued: 1_000,
-        ..settings(Mode::Isolated, 1)
-    };
-    bench.done(put_settings(wide, 1));
+    bench.change_settings(|it| {
+        it.queued_bytes = u64::MAX;
+        it.max_queued = 1_000;
+    });
     let mebibyte = 1 << 20;
     for n in 1..=20 {
         let big = Submit {

@@ -18,11 +18,8 @@ fn bench_of_one_session(slots: u32) -> Bench {
         weight: 100,
         ..pool("default", 0)
     };
-    for pool in [quick, default].map(Some) {
-        bench.done(Kind::PutPool(PutPool {
-            pool,
-            ..PutPool::default()
-        }));
+    for pool in [quick, default] {
+        bench.done(put_pool(pool));
     }
     bench
 }
@@ -36,8 +33,7 @@ fn bench(slots: u32) -> Bench {
 fn submit_all<const N: usize>(bench: &mut Bench, pools: [&str; N]) -> [StatementState; N] {
     pools.map(|pool| {
         let operation = format!("op-{}", bench.registry.applied_index());
-        let submit = Kind::Submit(submit_to("a", pool, &operation));
-        bench.submitted(submit).statement.unwrap().state()
+        bench.accept(submit_to("a", pool, &operation)).state()
     })
 }
 
@@ -113,14 +109,11 @@ fn a_reserve_never_locks_other_pools_out() {
 fn long_statements_take_neither_the_reserve_of_another_pool_nor_the_last_slot() {
     let with_two_reserves = || {
         let mut bench = bench(4);
-        let pool = Some(PoolRecord {
+        let pool = PoolRecord {
             reserved_slots: 1,
             ..pool("other", 0)
-        });
-        bench.done(Kind::PutPool(PutPool {
-            pool,
-            ..PutPool::default()
-        }));
+        };
+        bench.done(put_pool(pool));
         bench
     };
     let mut bench = with_two_reserves();

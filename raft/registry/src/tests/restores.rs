@@ -57,9 +57,7 @@ fn old() -> Bench {
     bench.open("a", "spark-a");
     bench.done(create("starting", "spark-s"));
     bench.open("closing", "spark-c");
-    for n in 1..=4 {
-        bench.run(&format!("op-{n}"));
-    }
+    bench.run_many(4);
     let with_rows = Finish {
         result: Some(ResultManifest {
             rows: 3,
@@ -258,7 +256,7 @@ fn only_a_fresh_registry_takes_a_backup_and_says_so_at_the_end_too() {
         (refusal.code(), refusal.subject.as_str()),
         (RejectionCode::NotFresh, "mine")
     );
-    assert_eq!(bench.code(begin("restore-2", 1)), RejectionCode::NotFresh);
+    bench.rejects(begin("restore-2", 1), RejectionCode::NotFresh);
 
     let mut bench = fresh(Mode::Shared);
     bench.open("default", "spark-d");
@@ -278,38 +276,23 @@ fn only_a_fresh_registry_takes_a_backup_and_says_so_at_the_end_too() {
 fn parts_come_in_order_and_may_come_again() {
     let all = records(&old());
     let mut bench = fresh(Mode::Isolated);
-    assert_eq!(
-        bench.code(part(ID, 0, &all)),
-        RejectionCode::RestoreSuperseded
-    );
-    assert_eq!(bench.code(begin("", 1)), RejectionCode::Malformed);
-    assert_eq!(
-        bench.code(begin(ID, FEATURE_LEVEL + 1)),
-        RejectionCode::FeatureLevel
-    );
+    bench.rejects(part(ID, 0, &all), RejectionCode::RestoreSuperseded);
+    bench.rejects(begin("", 1), RejectionCode::Malformed);
+    bench.rejects(begin(ID, FEATURE_LEVEL + 1), RejectionCode::FeatureLevel);
     assert!(bench.changed(begin(ID, 1)));
     assert!(bench.changed(part(ID, 0, &all[..2])));
     assert!(!bench.changed(begin(ID, 1)), "again: what is there stays");
     assert!(!bench.changed(part(ID, 0, &all[..2])));
-    assert_eq!(bench.code(part(ID, 2, &all[2..])), RejectionCode::Malformed);
-    assert_eq!(
-        bench.code(Kind::RestoreEnd(end(2))),
-        RejectionCode::Malformed
-    );
+    bench.rejects(part(ID, 2, &all[2..]), RejectionCode::Malformed);
+    bench.rejects(Kind::RestoreEnd(end(2)), RejectionCode::Malformed);
     let no_seed = RestoreEnd {
         seed: vec![1],
         ..end(1)
     };
-    assert_eq!(
-        bench.code(Kind::RestoreEnd(no_seed)),
-        RejectionCode::Malformed
-    );
+    bench.rejects(Kind::RestoreEnd(no_seed), RejectionCode::Malformed);
     // Another restore begins and replaces the first.
     assert!(bench.changed(begin("restore-2", 1)));
-    assert_eq!(
-        bench.code(part(ID, 1, &all)),
-        RejectionCode::RestoreSuperseded
-    );
+    bench.rejects(part(ID, 1, &all), RejectionCode::RestoreSuperseded);
     let give_up = |restore_id: &str| {
         Kind::RestoreEnd(RestoreEnd {
             restore_id: restore_id.to_owned(),
@@ -317,7 +300,7 @@ fn parts_come_in_order_and_may_come_again() {
             ..RestoreEnd::default()
         })
     };
-    assert_eq!(bench.code(give_up(ID)), RejectionCode::RestoreSuperseded);
+    bench.rejects(give_up(ID), RejectionCode::RestoreSuperseded);
     assert!(bench.changed(give_up("restore-2")));
     assert_eq!(bench.registry.records.staged, None);
 }

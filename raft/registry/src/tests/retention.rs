@@ -6,7 +6,7 @@ use libra_proto::types::JobId;
 
 use super::bench::*;
 
-fn retire(jobs: &[u64], sessions: &[&str]) -> Kind {
+fn retire_with_sessions(jobs: &[u64], sessions: &[&str]) -> Kind {
     Kind::Retire(Retire {
         jobs: jobs.to_vec(),
         sessions: sessions.iter().map(|id| (*id).to_owned()).collect(),
@@ -40,9 +40,7 @@ fn sessions_idle_out_unless_busy_or_shared() {
 #[test]
 fn statements_go_by_time_and_by_number_the_oldest_end_first() {
     let mut bench = Bench::with_open_session(3);
-    for n in 1..=3 {
-        bench.done(submit("a", &format!("op-{n}")));
-    }
+    bench.run_many(3);
     for (job, at) in [(2, 2_000), (1, 3_000), (3, 4_000)] {
         bench.now = at;
         bench.done(ends(job, StatementState::Succeeded));
@@ -51,18 +49,9 @@ fn statements_go_by_time_and_by_number_the_oldest_end_first() {
     assert_eq!(jobs(&bench, 11_999, 9), []);
     assert_eq!(jobs(&bench, 13_000, 9), [JobId(2), JobId(1)]);
     assert_eq!(jobs(&bench, 13_000, 1), [JobId(2)]);
-    let few = Settings {
-        retention_statements: 1,
-        ..settings(Mode::Isolated, 3)
-    };
-    bench.done(put_settings(few, 1));
+    bench.change_settings(|it| it.retention_statements = 1);
     assert_eq!(jobs(&bench, 4_000, 9), [JobId(2), JobId(1)]);
-    let unbounded = Settings {
-        retention_statements: 0,
-        retention_ms: 0,
-        ..few
-    };
-    bench.done(put_settings(unbounded, 2));
+    bench.change_settings(|it| (it.retention_statements, it.retention_ms) = (0, 0));
     assert_eq!(jobs(&bench, u64::MAX, 9), []);
 }
 
@@ -79,12 +68,10 @@ fn long_texts_shorten_history_but_not_the_last_hour() {
         bench.done(Kind::Submit(long));
         bench.done(ends(n, StatementState::Succeeded));
     }
-    let unbounded = Settings {
-        retention_statements: 0,
-        retention_ms: 0,
-        ..settings(Mode::Isolated, 3)
-    };
-    bench.done(put_settings(unbounded, 1));
+    bench.change_settings(|it| {
+        it.retention_statements = 0;
+        it.retention_ms = 0;
+    });
     let jobs = |now, kept| bench.registry.retirable_jobs(now, 9, kept);
     assert_eq!(jobs(u64::MAX, 300), []);
     assert_eq!(jobs(u64::MAX, 299), [JobId(1)]);
@@ -102,16 +89,13 @@ fn retiring_forgets_the_statement_its_operation_and_its_key() {
     };
     bench.done(Kind::Submit(keyed));
     assert!(
-        !bench.changed(retire(&[1, 77], &["a", "nobody"])),
+        !bench.changed(retire_with_sessions(&[1, 77], &["a", "nobody"])),
         "it runs, the session is open"
     );
     bench.done(ends_unknown(1));
-    assert!(
-        !bench.changed(retire(&[1], &[])),
-        "a clean-up still needs it"
-    );
+    assert!(!bench.changed(retire(&[1])), "a clean-up still needs it");
     bench.done(cleanup_done(1, 1));
-    assert!(bench.changed(retire(&[1], &["a"])));
+    assert!(bench.changed(retire_with_sessions(&[1], &["a"])));
     assert_eq!(bench.registry.statement(JobId(1)), None);
     assert_eq!(bench.registry.by_operation("op-1"), None);
     assert_eq!(bench.registry.index.idempotency.get("k"), None);
@@ -130,14 +114,17 @@ fn ended_sessions_go_after_their_last_statement_and_keep_their_epochs_taken() {
         bench.registry.retirable(11_000, 9),
         (vec![JobId(1)], vec![])
     );
-    assert!(!bench.changed(retire(&[], &["a"])), "a statement is left");
-    assert!(bench.changed(retire(&[1], &[])));
+    assert!(
+        !bench.changed(retire_with_sessions(&[], &["a"])),
+        "a statement is left"
+    );
+    assert!(bench.changed(retire(&[1])));
     assert_eq!(bench.registry.retirable(10_999, 9), (vec![], vec![]));
     assert_eq!(
         bench.registry.retirable(11_000, 9),
         (vec![], vec![sid("a")])
     );
-    assert!(bench.changed(retire(&[], &["a"])));
+    assert!(bench.changed(retire_with_sessions(&[], &["a"])));
     assert_eq!(bench.registry.session(&sid("a")), None);
     bench.done(create("a", "spark-2"));
     assert_eq!(
@@ -147,17 +134,19 @@ fn ended_sessions_go_after_their_last_statement_and_keep_their_epochs_taken() {
     );
 }
 
+/// An agent sends the same write again. Returns the job that answers it.
+fn call(bench: &mut Bench, operation: &str) -> u64 {
+    let submit = Submit {
+        idempotency_key: "k".to_owned(),
+        source: StatementSource::Mcp.into(),
+        code: "INSERT INTO t VALUES (1)".to_owned(),
+        ..submit_to("a", "default", operation)
+    };
+    bench.accept(submit).job
+}
+
 #[test]
 fn a_derived_key_is_released_by_its_users_next_write_after_the_answer() {
-    let call = |bench: &mut Bench, operation| {
-        let submit = Submit {
-            idempotency_key: "k".to_owned(),
-            source: StatementSource::Mcp.into(),
-            code: "DROP TABLE t".to_owned(),
-            ..submit_to("a", "default", operation)
-        };
-        bench.submitted(Kind::Submit(submit)).statement.unwrap().job
-    };
     let answer = |after_job| Kind::NoteAnswer(NoteAnswer { job: 1, after_job });
     let unknown = Kind::Finish(Finish {
         error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
@@ -198,25 +187,10 @@ fn a_derived_key_is_released_by_its_users_next_write_after_the_answer() {
 
 #[test]
 fn a_derived_key_holds_ten_minutes_after_the_end_unless_nothing_was_written() {
-    let call = |bench: &mut Bench, operation| {
-        let submit = Submit {
-            idempotency_key: "k".to_owned(),
-            source: StatementSource::Mcp.into(),
-            code: "INSERT INTO t VALUES (1)".to_owned(),
-            ..submit_to("a", "default", operation)
-        };
-        bench.submitted(Kind::Submit(submit)).statement.unwrap().job
-    };
-    let fails = |written: Written| {
-        Kind::Finish(Finish {
-            written: written.into(),
-            ..finish(1, 1, StatementState::Failed)
-        })
-    };
     for (end, holds) in [
         (ends(1, StatementState::Succeeded), true),
-        (fails(Written::Unknown), true),
-        (fails(Written::No), false),
+        (fails(1, Written::Unknown), true),
+        (fails(1, Written::No), false),
         (ends(1, StatementState::Cancelled), false),
     ] {
         for is_retired in [false, true] {
@@ -226,12 +200,12 @@ fn a_derived_key_holds_ten_minutes_after_the_end_unless_nothing_was_written() {
             assert_eq!(call(&mut bench, "op-2"), 1, "it still runs");
             bench.done(cancel(1));
             bench.done(end.clone());
-            assert!(!is_retired || bench.changed(retire(&[1], &[])));
+            assert!(!is_retired || bench.changed(retire(&[1])));
             bench.now += 599_999;
             assert_eq!(call(&mut bench, "op-3") == 1, holds, "{end:?}");
             bench.now += 1;
             assert_eq!(call(&mut bench, "op-4"), 2);
-            bench.done(retire(&[1], &[]));
+            bench.done(retire(&[1]));
             assert_eq!(
                 call(&mut bench, "op-5"),
                 2,

@@ -10,12 +10,7 @@ use super::bench::*;
 /// The statements 1, 2, … run with these queries. Their operations are `op-1`, `op-2`, …
 fn bench_with(queries: &[&str]) -> Bench {
     let mut bench = Bench::with_open_session(10);
-    let present = *bench.registry.settings().unwrap();
-    let settings = Settings {
-        reuse_results: true,
-        ..present
-    };
-    bench.done(put_settings(settings, present.version));
+    bench.change_settings(|it| it.reuse_results = true);
     for (job, query) in (1..).zip(queries) {
         let reuse = Reuse {
             query: (*query).to_owned(),
@@ -59,13 +54,6 @@ fn skip(bench: &mut Bench, job: u64, key: &str, equal_job: u64) {
     let command = Kind::ReportReuse(skipped(bench, job, key, equal_job));
     assert!(bench.changed(command.clone()));
     assert!(!bench.changed(command), "a repeated report changes nothing");
-}
-
-fn retire(jobs: &[u64]) -> Kind {
-    Kind::Retire(Retire {
-        jobs: jobs.to_vec(),
-        ..Retire::default()
-    })
 }
 
 #[test]

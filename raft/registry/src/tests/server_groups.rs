@@ -2,7 +2,7 @@
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
-use libra_proto::types::{FEATURE_LEVEL, UPLOAD_OBJECT};
+use libra_proto::types::UPLOAD_OBJECT;
 
 use super::bench::*;
 use crate::revive::{Plan, revive};
@@ -22,30 +22,19 @@ fn put_group(name: &str, max: u32, sharing: Sharing) -> Kind {
     })
 }
 
-fn put_pool(name: &str, max_running: u32, group: &str) -> Kind {
-    Kind::PutPool(PutPool {
-        pool: Some(PoolRecord {
-            server_group: group.to_owned(),
-            ..pool(name, max_running)
-        }),
-        ..PutPool::default()
+fn put_pool_in(name: &str, max_running: u32, group: &str) -> Kind {
+    put_pool(PoolRecord {
+        server_group: group.to_owned(),
+        ..pool(name, max_running)
     })
 }
 
 /// Two nodes, and the group `bi` of the pool `reports`: at most two servers with two slots each.
 fn bench_in(mode: Mode) -> Bench {
     let mut bench = Bench::new(mode, 8);
-    for node_id in [1, 2] {
-        let node = NodeRecord {
-            node_id,
-            feature_level: FEATURE_LEVEL,
-            boot_id: "boot".to_owned(),
-            ..NodeRecord::default()
-        };
-        bench.done(Kind::RegisterNode(RegisterNode { node: Some(node) }));
-    }
+    bench.register(&[1, 2]);
     bench.done(put_group("bi", 2, Sharing::Auto));
-    bench.done(put_pool("reports", 0, "bi"));
+    bench.done(put_pool_in("reports", 0, "bi"));
     bench
 }
 
@@ -139,7 +128,7 @@ impl Bench {
             only_reads,
             ..submit_to(session, "reports", &operation)
         };
-        self.submitted(Kind::Submit(submit)).statement.unwrap().job
+        self.accept(submit).job
     }
 
     fn hand_over(&mut self, id: &str, to: &str, left_behind: &[u64]) {
@@ -181,6 +170,14 @@ impl Bench {
     }
 }
 
+/// The session `a` is open on the server `bi-1`.
+fn with_open_session() -> Bench {
+    let mut bench = bench();
+    bench.add_ready_server();
+    bench.add_session("a", "bi-1");
+    bench
+}
+
 #[test]
 fn no_leader_gets_more_than_max_and_a_lost_server_counts_until_it_is_gone() {
     let mut bench = bench();
@@ -188,18 +185,12 @@ fn no_leader_gets_more_than_max_and_a_lost_server_counts_until_it_is_gone() {
         revision: 0,
         ..decision(ServerAction::Started, "")
     };
-    assert_eq!(
-        bench.code(Kind::ScaleServerGroup(stale)),
-        RejectionCode::StaleServer
-    );
+    bench.rejects(Kind::ScaleServerGroup(stale), RejectionCode::StaleServer);
     bench.add_ready_server();
     bench.add_ready_server();
     bench.done(lose("bi-1"));
-    assert_eq!(bench.code(launch()), RejectionCode::ServerGroupFull);
-    bench.done(Kind::RemoveServer(RemoveServer {
-        force: false,
-        id: "bi-1".to_owned(),
-    }));
+    bench.rejects(launch(), RejectionCode::ServerGroupFull);
+    bench.done(remove_server("bi-1", false));
     bench.add_ready_server();
     let replace = Kind::ReplaceServers(ReplaceServers {
         server_group: "bi".to_owned(),
@@ -228,20 +219,18 @@ fn drivers_are_spread_over_the_nodes() {
 
 #[test]
 fn a_server_ends_only_without_sessions_statements_and_locks() {
-    let mut bench = bench();
+    let mut bench = with_open_session();
     bench.add_ready_server();
-    bench.add_ready_server();
-    bench.add_session("a", "bi-1");
     let write = bench.report("a", false);
     bench.done(scale(ServerAction::Drained, "bi-1"));
-    assert_eq!(
-        bench.code(Kind::CreateSession(in_bi("b", "bi-1"))),
-        RejectionCode::UnknownServer
+    bench.rejects(
+        Kind::CreateSession(in_bi("b", "bi-1")),
+        RejectionCode::UnknownServer,
     );
     let end = || scale(ServerAction::Ended, "bi-1");
-    assert_eq!(bench.code(end()), RejectionCode::NotIdle);
+    bench.rejects(end(), RejectionCode::NotIdle);
     bench.hand_over("a", "bi-2", &[write]);
-    assert_eq!(bench.code(end()), RejectionCode::NotIdle);
+    bench.rejects(end(), RejectionCode::NotIdle);
     bench.done(Kind::Finish(Finish {
         needs_cleanup: true,
         ..finish(write, 2, StatementState::Failed)
@@ -264,7 +253,7 @@ fn a_server_ends_only_without_sessions_statements_and_locks() {
             ..Lock::default()
         }],
     ));
-    assert_eq!(bench.code(end()), RejectionCode::NotIdle);
+    bench.rejects(end(), RejectionCode::NotIdle);
     bench.done(locks(2, Vec::new()));
     assert_eq!(bench.registry.slots_taken("bi-1"), 1);
     bench.done(end());
@@ -277,10 +266,8 @@ fn a_server_ends_only_without_sessions_statements_and_locks() {
 
 #[test]
 fn a_query_that_fells_its_server_runs_again_once_and_alone_in_its_group() {
-    let mut bench = bench();
+    let mut bench = with_open_session();
     bench.add_ready_server();
-    bench.add_ready_server();
-    bench.add_session("a", "bi-1");
     bench.add_session("b", "bi-1");
     let (first, second, queued) = (
         bench.report("a", true),
@@ -309,10 +296,8 @@ fn a_query_that_fells_its_server_runs_again_once_and_alone_in_its_group() {
 #[test]
 fn a_query_that_was_left_behind_runs_again_unless_its_session_has_changed() {
     for has_changed in [false, true] {
-        let mut bench = bench();
+        let mut bench = with_open_session();
         bench.add_ready_server();
-        bench.add_ready_server();
-        bench.add_session("a", "bi-1");
         let (query, write) = (bench.report("a", true), bench.report("a", false));
         bench.hand_over("a", "bi-2", &[query, write]);
         bench.open_with_state("a");
@@ -328,7 +313,7 @@ fn a_query_that_was_left_behind_runs_again_unless_its_session_has_changed() {
 #[test]
 fn max_running_does_not_grow_with_the_servers_and_calls_for_none() {
     let mut bench = bench();
-    bench.done(put_pool("reports", 1, "bi"));
+    bench.done(put_pool_in("reports", 1, "bi"));
     let jobs = [("a", "bi-1"), ("b", "bi-2")].map(|(session, server)| {
         bench.add_ready_server();
         bench.add_session(session, server);
@@ -338,10 +323,7 @@ fn max_running_does_not_grow_with_the_servers_and_calls_for_none() {
     assert_eq!(bench.waiting_in_bi(), 0);
     bench.done(ends(jobs[0], StatementState::Succeeded));
     assert_eq!(bench.waiting_in_bi(), 1);
-    bench.done(Kind::PausePool(PausePool {
-        name: "reports".to_owned(),
-        paused: true,
-    }));
+    bench.done(super::pauses::pause("reports", true));
     assert_eq!(bench.waiting_in_bi(), 0);
 }
 
@@ -384,25 +366,19 @@ fn a_session_stays_in_the_group_of_its_first_pool() {
     bench.add_ready_server();
     bench.open("a", "spark-a");
     bench.open("b", "spark-b");
-    assert_eq!(
-        bench.code(bench.placing("b", "bi-1")),
-        RejectionCode::UnknownServer
-    );
+    bench.rejects(bench.placing("b", "bi-1"), RejectionCode::UnknownServer);
     let job = bench.report("a", true);
     assert_eq!(bench.statement(job).server, PARKED);
-    assert_eq!(
-        bench.code(submit("a", "other")),
-        RejectionCode::OtherServerGroup
-    );
+    bench.rejects(submit("a", "other"), RejectionCode::OtherServerGroup);
     let remove = || {
         Kind::RemoveServerGroup(RemoveServerGroup {
             name: "bi".to_owned(),
         })
     };
     assert_eq!(bench.refused(remove()).allowed, ["reports"]);
-    bench.done(put_pool("reports", 0, ""));
+    bench.done(put_pool_in("reports", 0, ""));
     let later = bench.report("a", true);
-    assert_eq!(bench.code(remove()), RejectionCode::ServerGroupInUse);
+    bench.rejects(remove(), RejectionCode::ServerGroupInUse);
     bench.done(Kind::CancelStatements(CancelStatements {
         jobs: vec![job, later],
     }));
@@ -422,14 +398,9 @@ fn who_had_state_in_default_hears_once_that_the_pool_has_another_group() {
     bench.done(Kind::CreateSession(in_bi("default.bi", PARKED)));
     let in_other_pool = bench.report("default.bi", false);
     assert_eq!(bench.state(in_other_pool), StatementState::Queued);
-    bench.done(put_pool("narrow", 0, "bi"));
-    let jobs = ["first", "second"].map(|it| {
-        bench
-            .submitted(Kind::Submit(submit_to("default.bi", "narrow", it)))
-            .statement
-            .unwrap()
-            .job
-    });
+    bench.done(put_pool_in("narrow", 0, "bi"));
+    let jobs =
+        ["first", "second"].map(|it| bench.accept(submit_to("default.bi", "narrow", it)).job);
     assert_eq!(bench.error_class(jobs[0]), "LIBRA_SESSION_RESET");
     assert_eq!(bench.state(jobs[1]), StatementState::Queued);
 }
@@ -500,9 +471,7 @@ fn an_upgrade_outdates_servers_only_when_all_nodes_have_the_new_plug_in() {
 
 #[test]
 fn age_settings_and_a_slot_that_stays_taken_outdate_a_server() {
-    let mut bench = bench();
-    bench.add_ready_server();
-    bench.add_session("a", "bi-1");
+    let mut bench = with_open_session();
     let job = bench.report("a", true);
     bench.done(ends_unknown(job));
     let server = bench.registry.server("bi-1").unwrap();
@@ -538,7 +507,7 @@ fn an_exclusive_group_refuses_sessions_beyond_max() {
     };
     bench.done(create("a"));
     assert_eq!(bench.registry.slots_of("session/a"), 2);
-    assert_eq!(bench.code(create("b")), RejectionCode::ServerGroupFull);
+    bench.rejects(create("b"), RejectionCode::ServerGroupFull);
 }
 
 #[test]
@@ -562,9 +531,7 @@ fn the_history_of_a_group_stays_small() {
 
 #[test]
 fn a_parked_session_that_has_ended_tells_its_user_of_the_loss() {
-    let mut bench = bench();
-    bench.add_ready_server();
-    bench.add_session("a", "bi-1");
+    let mut bench = with_open_session();
     bench.done(Kind::Submit(Submit {
         changes_session: true,
         ..submit_to("a", "reports", "use")
@@ -600,9 +567,7 @@ fn a_client_whose_pool_is_removed_goes_on_in_its_group() {
         client,
         ..in_bi("a", PARKED)
     }));
-    bench.done(Kind::DeletePool(DeletePool {
-        name: "reports".to_owned(),
-    }));
+    bench.done(delete_pool("reports"));
     let job = bench.report("a", true);
     assert_eq!(bench.statement(job).server, PARKED);
 }
@@ -635,18 +600,16 @@ fn the_load_takes_a_drained_server_back_unless_an_operator_has_drained_it() {
     bench.done(scale(ServerAction::Drained, "bi-1"));
     bench.done(scale(ServerAction::Undrained, "bi-1"));
     bench.done(super::fixed_servers::change("bi-1", None, Some(true)));
-    assert_eq!(
-        bench.code(scale(ServerAction::Undrained, "bi-1")),
-        RejectionCode::StaleServer
+    bench.rejects(
+        scale(ServerAction::Undrained, "bi-1"),
+        RejectionCode::StaleServer,
     );
 }
 
 #[test]
 fn only_a_forced_replacement_cancels_a_stream() {
     for force in [false, true] {
-        let mut bench = bench();
-        bench.add_ready_server();
-        bench.add_session("a", "bi-1");
+        let mut bench = with_open_session();
         bench.done(Kind::Submit(Submit {
             forwarded: Some(Box::new(Forwarded {
                 starts_stream: true,

@@ -3,15 +3,13 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
     ClientSession, ClonedSession, CreateSession, Finish, NoteSessionState, OpenSession,
-    RejectionCode, RemoveServer, ResetSession, ServerRecord, SessionObject, SessionState,
-    SessionStateChange, StatementState, Submit,
+    RejectionCode, ResetSession, ServerRecord, SessionObject, SessionState, SessionStateChange,
+    StatementState, Submit,
 };
 use libra_proto::types::{EntryState, JobId};
 
 use super::bench::*;
 use super::fixed_servers::seed;
-
-const OTHER: &str = "sc://other:15002";
 
 fn change(since: u64, kept: &[u64], numbers: &[u64]) -> SessionStateChange {
     let object = |number: &u64| SessionObject {
@@ -279,7 +277,7 @@ fn statements_end_on_a_drained_server_and_new_ones_begin_on_the_next() {
     bench.done(drain(&[1]));
     assert_eq!(bench.session("a").server, OTHER);
     assert_eq!(bench.registry.slots_taken(SERVER), 1);
-    assert_eq!(bench.code(remove_first(false)), RejectionCode::ServerInUse);
+    bench.rejects(remove_server(SERVER, false), RejectionCode::ServerInUse);
     bench.done(open_moved("a checkpoint"));
     assert_eq!(
         bench.state(1),
@@ -308,18 +306,11 @@ fn a_read_that_a_drained_server_has_refused_has_not_used_its_second_run() {
     assert_eq!((read.server.as_str(), read.has_run_again), (OTHER, false));
 }
 
-fn remove_first(force: bool) -> Kind {
-    Kind::RemoveServer(RemoveServer {
-        id: SERVER.to_owned(),
-        force,
-    })
-}
-
 #[test]
 fn a_statement_that_was_left_behind_ends_with_its_own_server_only() {
     for end in [
         reset("a", 3, "spark-a", "unused"),
-        remove_first(true),
+        remove_server(SERVER, true),
         close("a"),
     ] {
         let mut bench = bench();

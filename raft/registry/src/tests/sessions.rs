@@ -11,14 +11,11 @@ use crate::session_key;
 #[test]
 fn shared_mode_has_the_one_session() {
     let mut bench = Bench::new(Mode::Shared, 2);
-    assert_eq!(bench.code(create("a", "s")), RejectionCode::ModeShared);
+    bench.rejects(create("a", "s"), RejectionCode::ModeShared);
     bench.done(create("default", "s"));
-    assert_eq!(
-        bench.code(create("default", "other")),
-        RejectionCode::SessionTaken
-    );
-    assert_eq!(bench.code(close("default")), RejectionCode::ModeShared);
-    assert_eq!(bench.code(submit("a", "op")), RejectionCode::UnknownSession);
+    bench.rejects(create("default", "other"), RejectionCode::SessionTaken);
+    bench.rejects(close("default"), RejectionCode::ModeShared);
+    bench.rejects(submit("a", "op"), RejectionCode::UnknownSession);
 }
 
 #[test]
@@ -35,23 +32,13 @@ fn creating_counts_checks_and_repeats() {
         panic!("no session");
     };
     assert_eq!((again, bench.changes.len()), (made, 0));
-    assert_eq!(
-        bench.code(create("a", "spark-b")),
-        RejectionCode::SessionTaken
-    );
-    assert_eq!(
-        bench.code(reopen("a", "spark-b")),
-        RejectionCode::SessionTaken
-    );
-    assert_eq!(bench.code(create("../etc", "s")), RejectionCode::Malformed);
-    assert_eq!(bench.code(create("x", "")), RejectionCode::Malformed);
+    bench.rejects(create("a", "spark-b"), RejectionCode::SessionTaken);
+    bench.rejects(reopen("a", "spark-b"), RejectionCode::SessionTaken);
+    bench.rejects(create("../etc", "s"), RejectionCode::Malformed);
+    bench.rejects(create("x", ""), RejectionCode::Malformed);
     bench.done(create("b", "spark-b"));
     bench.done(create("c", "spark-c"));
-    let refusal = bench.refused(create("d", "spark-d"));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::TooManySessions, 3)
-    );
+    bench.rejects_at_limit(create("d", "spark-d"), RejectionCode::TooManySessions, 3);
     // Closed sessions do not count.
     bench.done(close("c"));
     bench.done(create("d", "spark-d"));
@@ -86,8 +73,7 @@ fn a_closing_session_leaves_its_place_to_another() {
     bench.done(create("d", "spark-d"));
     let live: Vec<_> = bench.registry.live_sessions().collect();
     assert_eq!(live.len(), 3);
-    let refused = bench.code(create("e", "spark-e"));
-    assert_eq!(refused, RejectionCode::TooManySessions);
+    bench.rejects(create("e", "spark-e"), RejectionCode::TooManySessions);
 }
 
 #[test]
@@ -104,9 +90,9 @@ fn an_idempotency_key_makes_one_session() {
         panic!("no session");
     };
     assert_eq!(again.session_id, "s-1");
-    assert_eq!(
-        bench.code(keyed("s-1", "spark-1", &[9])),
-        RejectionCode::IdempotencyMismatch
+    bench.rejects(
+        keyed("s-1", "spark-1", &[9]),
+        RejectionCode::IdempotencyMismatch,
     );
     let keys = &bench.registry.index.idempotency;
     assert_eq!(
@@ -119,15 +105,9 @@ fn an_idempotency_key_makes_one_session() {
 fn a_closed_session_opens_anew_in_the_next_epoch() {
     let mut bench = Bench::with_open_session(2);
     bench.done(close("a"));
-    assert_eq!(
-        bench.code(reopen("a", "spark-2")),
-        RejectionCode::SessionTaken
-    );
+    bench.rejects(reopen("a", "spark-2"), RejectionCode::SessionTaken);
     bench.done(closed("a", 1));
-    assert_eq!(
-        bench.code(create("a", "spark-2")),
-        RejectionCode::SessionTaken
-    );
+    bench.rejects(create("a", "spark-2"), RejectionCode::SessionTaken);
     bench.done(reopen("a", "spark-2"));
     let session = bench.session("a");
     assert_eq!(
@@ -138,20 +118,14 @@ fn a_closed_session_opens_anew_in_the_next_epoch() {
         (session.closed_at_ms, session.incarnation.is_none()),
         (0, true)
     );
-    assert_eq!(
-        bench.code(open("a", 1, "spark-2")),
-        RejectionCode::StaleEpoch
-    );
+    bench.rejects(open("a", 1, "spark-2"), RejectionCode::StaleEpoch);
     bench.done(open("a", 2, "spark-2"));
 }
 
 #[test]
 fn opening_needs_the_epoch_and_the_spark_session_of_the_record() {
     let mut bench = Bench::new(Mode::Isolated, 2);
-    assert_eq!(
-        bench.code(open("a", 1, "spark-a")),
-        RejectionCode::UnknownSession
-    );
+    bench.rejects(open("a", 1, "spark-a"), RejectionCode::UnknownSession);
     bench.done(create("a", "spark-a"));
     let queued = bench.run("op-1");
     assert_eq!(
@@ -160,14 +134,8 @@ fn opening_needs_the_epoch_and_the_spark_session_of_the_record() {
     );
     assert_eq!(bench.eligible("default"), 0, "its session is not open yet");
     assert_eq!(bench.jobs(start(&[1])), [0; 0]);
-    assert_eq!(
-        bench.code(open("a", 2, "spark-a")),
-        RejectionCode::StaleEpoch
-    );
-    assert_eq!(
-        bench.code(open("a", 1, "spark-b")),
-        RejectionCode::StaleEpoch
-    );
+    bench.rejects(open("a", 2, "spark-a"), RejectionCode::StaleEpoch);
+    bench.rejects(open("a", 1, "spark-b"), RejectionCode::StaleEpoch);
     assert!(bench.changed(open("a", 1, "spark-a")));
     assert_eq!(
         bench
@@ -191,10 +159,7 @@ fn opening_needs_the_epoch_and_the_spark_session_of_the_record() {
         }),
         ..OpenSession::default()
     };
-    assert_eq!(
-        bench.code(Kind::OpenSession(other)),
-        RejectionCode::IllegalTransition
-    );
+    bench.rejects(Kind::OpenSession(other), RejectionCode::IllegalTransition);
 }
 
 #[test]
@@ -234,26 +199,26 @@ fn a_reset_ends_what_relied_on_the_lost_spark_session() {
     let queued = bench.run("op-3").job;
     assert_eq!(bench.registry.totals().cleanups, 1);
     bench.now = 2_000;
-    assert_eq!(
-        bench.code(reset("a", 1, "spark-a", "spark-a")),
-        RejectionCode::Malformed
+    bench.rejects(
+        reset("a", 1, "spark-a", "spark-a"),
+        RejectionCode::Malformed,
     );
-    assert_eq!(
-        bench.code(reset("a", 2, "spark-a", "spark-b")),
-        RejectionCode::StaleEpoch
+    bench.rejects(
+        reset("a", 2, "spark-a", "spark-b"),
+        RejectionCode::StaleEpoch,
     );
-    assert_eq!(
-        bench.code(reset("a", 1, "spark-z", "spark-b")),
-        RejectionCode::StaleEpoch
+    bench.rejects(
+        reset("a", 1, "spark-z", "spark-b"),
+        RejectionCode::StaleEpoch,
     );
     assert!(bench.changed(reset("a", 1, "spark-a", "spark-b")));
     assert!(
         !bench.changed(reset("a", 1, "spark-a", "spark-b")),
         "the same again"
     );
-    assert_eq!(
-        bench.code(reset("a", 1, "spark-a", "spark-c")),
-        RejectionCode::StaleEpoch
+    bench.rejects(
+        reset("a", 1, "spark-a", "spark-c"),
+        RejectionCode::StaleEpoch,
     );
 
     assert_eq!(bench.error_class(running), "LIBRA_OUTCOME_UNKNOWN");
@@ -293,34 +258,24 @@ fn a_reset_ends_what_relied_on_the_lost_spark_session() {
     assert_eq!(bench.statement(4).spark_session_id, "spark-c");
 }
 
-/// Otherwise a client that has seen the end of one statement could submit the next to the lost Spark session.
+/// It ends with the session. Otherwise a client that has seen its end could submit the next to the lost Spark session.
 #[test]
-fn a_reset_ends_what_never_reached_the_lost_spark_session_with_the_session() {
-    let mut bench = Bench::with_open_session(2);
-    let never_sent = bench.run("op-1").job;
-    let sent = bench.run("op-2").job;
-    let Kind::ResetSession(mut command) = reset("a", 1, "spark-a", "spark-b") else {
-        unreachable!();
-    };
-    command.never_sent = vec![never_sent, 99];
-    bench.done(Kind::ResetSession(command));
-    assert_eq!(bench.error_class(never_sent), "LIBRA_SESSION_RESET");
-    assert_eq!(bench.error_class(sent), "LIBRA_OUTCOME_UNKNOWN");
-}
-
-#[test]
-fn a_statement_that_never_reached_spark_is_not_unknown_when_its_session_fails() {
-    let mut bench = Bench::with_open_session(2);
-    let never_sent = bench.run("op-1").job;
-    let sent = bench.run("op-2").job;
-    bench.done(Kind::FailSession(FailSession {
-        session_id: "a".to_owned(),
-        epoch: 1,
-        error: Some(error("LIBRA_SESSION_RESET")),
-        never_sent: vec![never_sent],
-    }));
-    assert_eq!(bench.error_class(never_sent), "LIBRA_SESSION_RESET");
-    assert_eq!(bench.error_class(sent), "LIBRA_OUTCOME_UNKNOWN");
+fn an_unsent_statement_has_a_known_outcome_after_a_reset_or_failure() {
+    for mut end in [
+        reset("a", 1, "spark-a", "spark-b"),
+        fail("a", 1, "LIBRA_SESSION_RESET"),
+    ] {
+        let mut bench = Bench::with_open_session(2);
+        bench.run_many(2);
+        match &mut end {
+            Kind::ResetSession(it) => it.never_sent = vec![1, 99],
+            Kind::FailSession(it) => it.never_sent = vec![1],
+            _ => unreachable!(),
+        }
+        bench.done(end);
+        assert_eq!(bench.error_class(1), "LIBRA_SESSION_RESET");
+        assert_eq!(bench.error_class(2), "LIBRA_OUTCOME_UNKNOWN");
+    }
 }
 
 #[test]
@@ -356,20 +311,14 @@ fn a_failed_session_takes_its_statements_along_and_keeps_their_slots() {
     let mut bench = Bench::with_open_session(1);
     let running = bench.run("op-1").job;
     let queued = bench.run("op-2").job;
-    assert_eq!(bench.code(fail("a", 7, "X")), RejectionCode::StaleEpoch);
+    bench.rejects(fail("a", 7, "X"), RejectionCode::StaleEpoch);
     assert!(bench.changed(fail("a", 1, "LIBRA_SPARK_UNREACHABLE")));
     assert!(!bench.changed(fail("a", 1, "LIBRA_SPARK_UNREACHABLE")));
-    assert_eq!(
-        bench.code(fail("a", 1, "OTHER")),
-        RejectionCode::SessionFailed
-    );
+    bench.rejects(fail("a", 1, "OTHER"), RejectionCode::SessionFailed);
     assert_eq!(bench.error_class(running), "LIBRA_OUTCOME_UNKNOWN");
     assert_eq!(bench.error_class(queued), "LIBRA_SPARK_UNREACHABLE");
     assert_eq!(bench.registry.cleanups_of(&sid("a")).count(), 1);
-    assert_eq!(
-        bench.code(submit("a", "op-3")),
-        RejectionCode::SessionFailed
-    );
+    bench.rejects(submit("a", "op-3"), RejectionCode::SessionFailed);
 
     // The slot stays taken, and the session stays with its node, until the owner has cleaned up.
     bench.open("b", "spark-b");
@@ -384,10 +333,7 @@ fn a_failed_session_takes_its_statements_along_and_keeps_their_slots() {
     assert_eq!(bench.jobs(start(&[3])), [0; 0]);
     let owned = |bench: &Bench| bench.registry.sessions_owned_by(NodeId(1)).count();
     assert_eq!(owned(&bench), 2);
-    assert_eq!(
-        bench.code(cleanup_done(running, 2)),
-        RejectionCode::StaleEpoch
-    );
+    bench.rejects(cleanup_done(running, 2), RejectionCode::StaleEpoch);
     assert!(bench.changed(cleanup_done(running, 1)));
     assert!(!bench.changed(cleanup_done(running, 1)));
     assert_eq!(owned(&bench), 1);

@@ -6,6 +6,7 @@ use libra_proto::types::JobId;
 
 use super::bench::*;
 use super::fixed_servers::{change, seed};
+use super::nodes_bench::register;
 use crate::Registry;
 
 /// ISOLATED mode with the open session `a`.
@@ -47,7 +48,7 @@ fn closes(session: &str, by_its_user: bool) -> Kind {
 impl Bench {
     /// The state of a new statement, and the error class if it has failed.
     fn outcome(&mut self, submit: Submit) -> (StatementState, String) {
-        let statement = self.submitted(Kind::Submit(submit)).statement.unwrap();
+        let statement = self.accept(submit);
         let error = statement.error.clone().unwrap_or_default();
         (statement.state(), error.error_class)
     }
@@ -155,7 +156,7 @@ fn a_drain_leaves_a_session_with_state_where_it_is() {
     };
     bench.done(uses("ana", "default", "1"));
     bench.done(ends(1, StatementState::Succeeded));
-    assert_eq!(bench.code(relocate()), RejectionCode::NotIdle);
+    bench.rejects(relocate(), RejectionCode::NotIdle);
 }
 
 fn flight(session: &str, node: (u64, &str), is_first: bool) -> Kind {
@@ -175,14 +176,10 @@ fn flight(session: &str, node: (u64, &str), is_first: bool) -> Kind {
     })
 }
 
-fn registers(boot: &str) -> Kind {
-    super::nodes_bench::register(1, boot)
-}
-
 #[test]
 fn a_client_without_cookies_hears_that_its_coordinator_restarted() {
     let mut bench = Bench::new(Mode::Shared, 4);
-    bench.done(registers("one"));
+    bench.done(register(1, "one"));
     for session in ["with", "without"] {
         bench.done(flight(session, (1, "one"), true));
     }
@@ -194,7 +191,7 @@ fn a_client_without_cookies_hears_that_its_coordinator_restarted() {
         "nothing was cut off"
     );
     bench.done(closes("another", true));
-    bench.done(registers("two"));
+    bench.done(register(1, "two"));
     bench.done(flight("fresh", (1, "two"), true));
     assert_eq!(
         bench.outcome(of("alice", "fresh", "2")).0,
@@ -219,16 +216,13 @@ fn a_client_whose_pool_was_removed_goes_on_in_the_default_pool() {
         })),
         ..create_session("dbt", "spark-dbt")
     }));
-    bench.done(Kind::DeletePool(DeletePool {
-        name: "narrow".to_owned(),
-    }));
+    bench.done(delete_pool("narrow"));
     for operation in ["1", "2"] {
-        let submit = Kind::Submit(submit_to("dbt", "narrow", operation));
-        let statement = bench.submitted(submit).statement.unwrap();
+        let statement = bench.accept(submit_to("dbt", "narrow", operation));
         assert_eq!(statement.pool, "default");
     }
     let mistyped = Kind::Submit(submit_to("dbt", "nowhere", "3"));
-    assert_eq!(bench.code(mistyped), RejectionCode::UnknownPool);
+    bench.rejects(mistyped, RejectionCode::UnknownPool);
 }
 
 #[test]
@@ -300,13 +294,8 @@ fn an_insert_is_not_repeated_after_others_have_pushed_it_out_of_the_history() {
     for job in [1, 2] {
         bench.done(ends(job, StatementState::Succeeded));
     }
-    let retire = || {
-        Kind::Retire(Retire {
-            jobs: vec![1, 2],
-            ..Retire::default()
-        })
-    };
-    bench.done(retire());
+
+    bench.done(retire(&[1, 2]));
     assert!(bench.registry.statement(JobId(1)).is_none());
     let snapshot: Vec<_> = bench.registry.snapshot().collect();
     bench.registry = Registry::restore(snapshot).unwrap();
@@ -317,13 +306,10 @@ fn an_insert_is_not_repeated_after_others_have_pushed_it_out_of_the_history() {
         idempotency_body_hash: vec![8],
         ..insert("4")
     };
-    assert_eq!(
-        bench.code(Kind::Submit(other_body)),
-        RejectionCode::IdempotencyMismatch
-    );
+    bench.rejects(Kind::Submit(other_body), RejectionCode::IdempotencyMismatch);
     assert!(!bench.submitted(Kind::Submit(select("5"))).replayed);
     bench.now += DAY;
-    bench.done(retire());
+    bench.done(retire(&[1, 2]));
     assert!(!bench.submitted(Kind::Submit(insert("6"))).replayed);
     bench.registry.check_invariants().unwrap();
 }

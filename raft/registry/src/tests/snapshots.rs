@@ -8,9 +8,7 @@ use crate::{FEATURE_LEVEL, Registry, RestoreError};
 
 fn busy() -> Bench {
     let mut bench = Bench::with_open_session(2);
-    for n in 1..=4 {
-        bench.done(submit("a", &format!("op-{n}")));
-    }
+    bench.run_many(4);
     bench.done(ends_unknown(1));
     bench.register(&[1]);
     for n in 1..=2_u128 {

@@ -9,17 +9,14 @@ use super::bench::*;
 use StatementState::{Cancelled, Failed, Running};
 
 fn limited(max_run_seconds: u32, max_read_bytes: u64) -> Kind {
-    Kind::PutPool(PutPool {
-        pool: Some(PoolRecord {
-            max_run_seconds,
-            max_read_bytes,
-            open_to: Some(Members {
-                users: vec!["ann".to_owned()],
-                ..Members::default()
-            }),
-            ..pool("default", 0)
+    put_pool(PoolRecord {
+        max_run_seconds,
+        max_read_bytes,
+        open_to: Some(Members {
+            users: vec!["ann".to_owned()],
+            ..Members::default()
         }),
-        ..PutPool::default()
+        ..pool("default", 0)
     })
 }
 
@@ -45,8 +42,7 @@ impl Bench {
 fn a_statement_is_stopped_when_it_has_run_too_long() {
     let mut bench = bench();
     bench.done(limited(60, 0));
-    bench.run("op-1");
-    bench.run("op-2");
+    bench.run_many(2);
     let started_at = bench.statement(1).started_at_ms;
     assert_eq!(bench.registry.overdue(started_at + 60_000, 10), []);
     bench.now = started_at + 60_001;

@@ -12,9 +12,7 @@ use StatementState::{Cancelled, Failed, Queued, Running, Succeeded};
 fn the_referee_starts_no_more_than_the_slots() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(create("a", "spark-a"));
-    for n in 1..=4 {
-        bench.done(submit("a", &format!("op-{n}")));
-    }
+    bench.run_many(4);
     assert_eq!(
         bench.jobs(start(&[1, 2])),
         [0; 0],
@@ -56,9 +54,8 @@ fn the_referee_keeps_to_a_pools_limit_and_to_lowered_slots() {
 #[test]
 fn a_cancel_ends_what_is_queued_and_marks_what_runs_once() {
     let mut bench = Bench::with_open_session(1);
-    bench.run("op-1");
-    bench.run("op-2");
-    assert_eq!(bench.code(cancel(9)), RejectionCode::UnknownJob);
+    bench.run_many(2);
+    bench.rejects(cancel(9), RejectionCode::UnknownJob);
     bench.now = 2_000;
     let applied::Result::Statement(queued) = bench.done(cancel(2)) else {
         panic!()
@@ -121,7 +118,7 @@ fn a_timeout_counts_by_the_registrys_clock_from_acceptance() {
 
 /// (cancelled, timed out, state that the owner reports, resulting state, error class)
 #[test]
-fn an_end_is_read_in_the_light_of_the_intents() {
+fn cancel_and_timeout_decide_the_final_state() {
     let cases: [(bool, bool, StatementState, StatementState, &str); 9] = [
         (false, false, Succeeded, Succeeded, ""),
         (true, true, Succeeded, Succeeded, ""),
@@ -168,36 +165,33 @@ fn an_end_is_read_in_the_light_of_the_intents() {
 #[test]
 fn only_the_owner_of_the_epoch_ends_a_statement_and_only_once() {
     let mut bench = Bench::with_open_session(1);
-    bench.run("op-1");
-    bench.run("op-2");
-    assert_eq!(bench.code(ends(9, Succeeded)), RejectionCode::UnknownJob);
+    bench.run_many(2);
+    bench.rejects(ends(9, Succeeded), RejectionCode::UnknownJob);
     assert_eq!(
         bench.code(ends(2, Succeeded)),
         RejectionCode::IllegalTransition,
         "never started"
     );
-    assert_eq!(bench.code(ends(1, Running)), RejectionCode::Malformed);
+    bench.rejects(ends(1, Running), RejectionCode::Malformed);
     let no_error = Finish {
         error: None,
         ..finish(1, 1, Failed)
     };
-    assert_eq!(bench.code(Kind::Finish(no_error)), RejectionCode::Malformed);
+    bench.rejects(Kind::Finish(no_error), RejectionCode::Malformed);
     let stale = Kind::Finish(finish(1, 2, Succeeded));
-    assert_eq!(bench.code(stale), RejectionCode::StaleEpoch);
+    bench.rejects(stale, RejectionCode::StaleEpoch);
     bench.done(ends(1, Succeeded));
     assert_eq!(bench.statement(1).result.as_ref().unwrap().rows, 3);
-    assert_eq!(bench.code(ends(1, Failed)), RejectionCode::AlreadyEnded);
+    bench.rejects(ends(1, Failed), RejectionCode::AlreadyEnded);
     let mut other = finish(1, 1, Succeeded);
     other.result.as_mut().unwrap().rows = 4;
-    assert_eq!(bench.code(Kind::Finish(other)), RejectionCode::AlreadyEnded);
+    bench.rejects(Kind::Finish(other), RejectionCode::AlreadyEnded);
 }
 
 #[test]
 fn a_session_lists_what_is_active_in_order_of_acceptance() {
     let mut bench = Bench::with_open_session(1);
-    for n in 1..=4 {
-        bench.done(submit("a", &format!("op-{n}")));
-    }
+    bench.run_many(4);
     bench.done(ends(1, Succeeded));
     bench.done(start(&[3]));
     let jobs = |list: Vec<&std::sync::Arc<StatementRecord>>| -> Vec<u64> {

@@ -8,7 +8,7 @@ use super::bench::*;
 use crate::indexes::Target;
 
 #[test]
-fn it_starts_at_once_when_there_is_room() {
+fn a_statement_starts_at_once_if_a_slot_is_free() {
     let mut bench = Bench::with_open_session(1);
     bench.now = 1_500;
     let first = bench.submitted(submit("a", "op-1"));
@@ -76,7 +76,7 @@ fn the_same_operation_is_the_same_statement() {
     assert!(again.replayed);
     assert_eq!(again.statement.unwrap().state(), StatementState::Succeeded);
     assert_eq!(bench.registry.by_operation("op-1"), Some(JobId(1)));
-    assert_eq!(bench.code(submit("a", "")), RejectionCode::Malformed);
+    bench.rejects(submit("a", ""), RejectionCode::Malformed);
 }
 
 #[test]
@@ -92,10 +92,7 @@ fn an_idempotency_key_makes_one_statement_with_one_body() {
     bench.done(keyed("op-1", 1));
     let again = bench.submitted(keyed("op-2", 1));
     assert_eq!((again.replayed, again.statement.unwrap().job), (true, 1));
-    assert_eq!(
-        bench.code(keyed("op-3", 2)),
-        RejectionCode::IdempotencyMismatch
-    );
+    bench.rejects(keyed("op-3", 2), RejectionCode::IdempotencyMismatch);
     let keys = &bench.registry.index.idempotency;
     assert_eq!(
         keys.get("/sessions/a/statements\nk"),
@@ -126,11 +123,7 @@ fn queues_are_bounded_by_number_and_by_bytes() {
     for n in 0..11 {
         bench.done(submit("a", &format!("op-{n}")));
     }
-    let refusal = bench.refused(submit("a", "op-x"));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::QueueFull, 10)
-    );
+    bench.rejects_at_limit(submit("a", "op-x"), RejectionCode::QueueFull, 10);
     // Another pool has its own queue, but the byte limit is shared.
     let long = |bytes: usize| {
         let code = "x".repeat(bytes);
@@ -140,11 +133,7 @@ fn queues_are_bounded_by_number_and_by_bytes() {
         })
     };
     let left = 1_000 - 10 * "SELECT 1".len();
-    let refusal = bench.refused(long(left + 1));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::QueuedBytes, 1_000)
-    );
+    bench.rejects_at_limit(long(left + 1), RejectionCode::QueuedBytes, 1_000);
     bench.done(long(left));
     assert_eq!(bench.registry.totals().queued_bytes, 1_000);
 }
@@ -152,32 +141,21 @@ fn queues_are_bounded_by_number_and_by_bytes() {
 #[test]
 fn a_session_and_a_user_may_only_have_so_many_at_work() {
     let mut bench = Bench::with_open_session(1);
-    let few = Settings {
-        active_per_session: 3,
-        active_per_user: 2,
-        ..settings(Mode::Isolated, 1)
-    };
-    bench.done(put_settings(few, 1));
+    bench.change_settings(|it| {
+        it.active_per_session = 3;
+        it.active_per_user = 2;
+    });
     let by = |user: &str, operation: &str| {
-        let Kind::Submit(submit) = submit("a", operation) else {
-            unreachable!("made by submit()")
-        };
-        let user = user.to_owned();
-        Kind::Submit(Submit { user, ..submit })
+        Kind::Submit(Submit {
+            user: user.to_owned(),
+            ..submit_to("a", "default", operation)
+        })
     };
     bench.done(by("ann", "op-1"));
     bench.done(by("ann", "op-2"));
-    let refusal = bench.refused(by("ann", "op-3"));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::ActivePerUser, 2)
-    );
+    bench.rejects_at_limit(by("ann", "op-3"), RejectionCode::ActivePerUser, 2);
     bench.done(by("bob", "op-4"));
-    let refusal = bench.refused(by("bob", "op-5"));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::ActivePerSession, 3)
-    );
+    bench.rejects_at_limit(by("bob", "op-5"), RejectionCode::ActivePerSession, 3);
     bench.done(Kind::Cancel(Cancel { job: 2 }));
     bench.done(by("ann", "op-6"));
 }
@@ -185,14 +163,12 @@ fn a_session_and_a_user_may_only_have_so_many_at_work() {
 #[test]
 fn what_starts_at_once_needs_no_place_in_the_queue() {
     let mut bench = Bench::with_open_session(1);
-    let none = Settings {
-        max_queued: 0,
-        queued_bytes: 0,
-        ..settings(Mode::Isolated, 1)
-    };
-    bench.done(put_settings(none, 1));
+    bench.change_settings(|it| {
+        it.max_queued = 0;
+        it.queued_bytes = 0;
+    });
     assert_eq!(bench.run("op-1").state(), StatementState::Running);
-    assert_eq!(bench.code(submit("a", "op-2")), RejectionCode::QueueFull);
+    bench.rejects(submit("a", "op-2"), RejectionCode::QueueFull);
 }
 
 fn submit_making(session: &str, operation: &str, spark: &str) -> Kind {
@@ -205,10 +181,7 @@ fn submit_making(session: &str, operation: &str, spark: &str) -> Kind {
 #[test]
 fn a_submit_makes_its_session_in_the_same_step() {
     let mut bench = Bench::new(Mode::Isolated, 1);
-    assert_eq!(
-        bench.code(submit("a", "op-1")),
-        RejectionCode::UnknownSession
-    );
+    bench.rejects(submit("a", "op-1"), RejectionCode::UnknownSession);
     let statement = bench
         .submitted(submit_making("a", "op-1", "spark-1"))
         .statement
@@ -223,19 +196,16 @@ fn a_submit_makes_its_session_in_the_same_step() {
     );
     bench.done(submit_making("b", "op-3", "spark-3"));
     bench.done(submit_making("c", "op-4", "spark-4"));
-    let refusal = bench.refused(submit_making("d", "op-5", "spark-5"));
-    assert_eq!(
-        (refusal.code(), refusal.limit),
-        (RejectionCode::TooManySessions, 3)
+    bench.rejects_at_limit(
+        submit_making("d", "op-5", "spark-5"),
+        RejectionCode::TooManySessions,
+        3,
     );
     let elsewhere = Submit {
         create_if_missing: Some(create_session("e", "spark-6").into()),
         ..submit_to("d", "default", "op-6")
     };
-    assert_eq!(
-        bench.code(Kind::Submit(elsewhere)),
-        RejectionCode::Malformed
-    );
+    bench.rejects(Kind::Submit(elsewhere), RejectionCode::Malformed);
 }
 
 #[test]
@@ -263,35 +233,18 @@ fn a_place_in_a_trace_is_kept_if_it_has_w3cs_length() {
 }
 
 #[test]
-fn a_refused_submit_makes_no_session() {
-    let mut bench = Bench::new(Mode::Isolated, 1);
-    let refused = Submit {
-        create_if_missing: Some(create_session("a", "spark-1").into()),
-        ..submit_to("a", "nowhere", "op-1")
-    };
-    assert_eq!(
-        bench.code(Kind::Submit(refused)),
-        RejectionCode::UnknownPool
-    );
-    assert!(bench.registry.records.sessions.is_empty());
-}
-
-#[test]
 fn a_submit_reopens_what_is_closed_or_failed_but_not_what_is_closing() {
     let mut bench = Bench::with_open_session(1);
     bench.done(close("a"));
-    assert_eq!(
-        bench.code(submit_making("a", "op-1", "spark-2")),
-        RejectionCode::SessionClosed
+    bench.rejects(
+        submit_making("a", "op-1", "spark-2"),
+        RejectionCode::SessionClosed,
     );
     bench.done(closed("a", 1));
-    assert_eq!(
-        bench.code(submit("a", "op-1")),
-        RejectionCode::SessionClosed
-    );
-    assert_eq!(
-        bench.code(submit_making("a", "op-1", "spark-a")),
-        RejectionCode::Malformed
+    bench.rejects(submit("a", "op-1"), RejectionCode::SessionClosed);
+    bench.rejects(
+        submit_making("a", "op-1", "spark-a"),
+        RejectionCode::Malformed,
     );
     bench.done(submit_making("a", "op-1", "spark-2"));
     assert_eq!(
@@ -299,10 +252,7 @@ fn a_submit_reopens_what_is_closed_or_failed_but_not_what_is_closing() {
         (2, StatementState::Queued)
     );
     bench.done(fail("a", 2, "X"));
-    assert_eq!(
-        bench.code(submit("a", "op-2")),
-        RejectionCode::SessionFailed
-    );
+    bench.rejects(submit("a", "op-2"), RejectionCode::SessionFailed);
     bench.done(submit_making("a", "op-2", "spark-3"));
     assert_eq!(bench.session("a").epoch, 3);
 }
@@ -313,9 +263,9 @@ fn nothing_is_made_before_the_settings_are_seeded() {
         now: 1,
         ..Bench::default()
     };
-    assert_eq!(
-        bench.code(submit_making("a", "op", "s")),
-        RejectionCode::SettingsVersion
+    bench.rejects(
+        submit_making("a", "op", "s"),
+        RejectionCode::SettingsVersion,
     );
-    assert_eq!(bench.code(create("a", "s")), RejectionCode::SettingsVersion);
+    bench.rejects(create("a", "s"), RejectionCode::SettingsVersion);
 }

@@ -54,7 +54,7 @@ fn a_revoked_token_stays_revoked() {
         "no id is given twice"
     );
     assert_ne!(bench.registry.token("a").unwrap().revoked_at_ms, 0);
-    assert_eq!(bench.code(revoke("b")), RejectionCode::TokenNotFound);
+    bench.rejects(revoke("b"), RejectionCode::TokenNotFound);
 }
 
 /// Each saw the other one's valid token before the request.
@@ -137,7 +137,7 @@ fn a_statement_for_ones_own_session_never_lands_in_anothers() {
         })
     };
     let stranger = for_owner("a stranger", "op-1");
-    assert_eq!(bench.code(stranger), RejectionCode::UnknownSession);
+    bench.rejects(stranger, RejectionCode::UnknownSession);
     bench.submitted(for_owner(&owner, "op-2"));
     bench.submitted(for_owner("", "op-3"));
 }

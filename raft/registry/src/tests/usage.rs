@@ -25,8 +25,7 @@ fn record(jobs: &[u64], core_ms: u64) -> Kind {
 #[test]
 fn usage_is_recorded_once_and_only_after_the_end() {
     let mut bench = Bench::with_open_session(2);
-    bench.run("op-1");
-    bench.run("op-2");
+    bench.run_many(2);
     bench.done(ends(1, StatementState::Cancelled));
     assert!(bench.changed(record(&[1, 2, 9], 5)));
     let core_ms = |bench: &Bench, job| bench.statement(job).usage.map(|usage| usage.core_ms);

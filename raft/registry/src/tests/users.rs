@@ -102,7 +102,7 @@ fn a_disabled_user_loses_all_work_and_gets_no_new() {
         create("b", "spark-b"),
         put(token("t", "")),
     ] {
-        assert_eq!(bench.code(late), RejectionCode::UserDisabled);
+        bench.rejects(late, RejectionCode::UserDisabled);
     }
     bench.apply_command(&Command {
         user: "alice".to_owned(),

@@ -24,8 +24,7 @@ fn submit_as(bench: &mut Bench, user: &str, session: &str, pool: &str) -> u64 {
         user: user.to_owned(),
         ..submit_to(session, pool, &operation)
     };
-    let submitted = bench.submitted(Kind::Submit(submit));
-    submitted.statement.unwrap().job
+    bench.accept(submit).job
 }
 
 #[test]
@@ -60,7 +59,7 @@ fn submit_in_order(bench: &mut Bench, pool: &str) -> u64 {
         in_order: true,
         ..submit_to("a", pool, &operation)
     };
-    bench.submitted(Kind::Submit(submit)).statement.unwrap().job
+    bench.accept(submit).job
 }
 
 #[test]
@@ -107,10 +106,7 @@ fn users_and_their_sessions_take_turns_in_a_fair_pool() {
         scheduling_mode: SchedulingMode::Fifo.into(),
         ..pool("default", 0)
     };
-    bench.done(Kind::PutPool(PutPool {
-        pool: Some(fifo),
-        ..PutPool::default()
-    }));
+    bench.done(put_pool(fifo));
     for job in running + 1..=zoe {
         let ahead = job - running - 1;
         assert_eq!(waiting(&bench, job), Some((Slot, ahead)), "job-{job}");

@@ -5,7 +5,7 @@ use libra_proto::registry::*;
 
 use super::bench::*;
 
-use StatementState::{Cancelled, Failed, Succeeded};
+use StatementState::{Cancelled, Succeeded};
 
 fn insert(operation: &str) -> Kind {
     Kind::Submit(Submit {
@@ -16,18 +16,12 @@ fn insert(operation: &str) -> Kind {
 
 #[test]
 fn a_running_write_has_written_nothing_only_if_its_owner_says_so() {
-    let fails = |written: Written| {
-        Kind::Finish(Finish {
-            written: written.into(),
-            ..finish(1, 1, Failed)
-        })
-    };
     for (end, expected) in [
         (ends(1, Succeeded), Written::Yes),
         (ends(1, Cancelled), Written::No),
-        (fails(Written::No), Written::No),
-        (fails(Written::Yes), Written::Yes),
-        (fails(Written::Unspecified), Written::Unknown),
+        (fails(1, Written::No), Written::No),
+        (fails(1, Written::Yes), Written::Yes),
+        (fails(1, Written::Unspecified), Written::Unknown),
         (reset("a", 1, "spark-a", "spark-b"), Written::Unknown),
     ] {
         let mut bench = Bench::with_open_session(1);
