@@ -1,7 +1,7 @@
 //! The Spark Connect client against a real Spark, named by `LIBRA_TEST_SPARK`
 //! (`sc://host:port`), with its web UI at `LIBRA_TEST_SPARK_UI` (`http://host:port`).
 //!
-//! **Invariant:** a statement that must run once is counted in Spark's own record.
+//! What Spark itself does is tested by the stub's conformance suite, in `tests/src/stub/conformance`.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -84,15 +84,6 @@ async fn real_a_key_that_spark_refuses_is_named() {
 }
 
 #[tokio::test]
-async fn real_a_refused_set_in_a_statement_is_the_statements_own_failure() {
-    let error = run(&open().await.spark, "SET spark.executor.memory=1g")
-        .await
-        .unwrap_err();
-    assert_eq!(error.kind, SparkErrorKind::Statement);
-    assert_eq!(error.error.error_class, "CANNOT_MODIFY_CONFIG");
-}
-
-#[tokio::test]
 async fn real_a_restarted_driver_is_noticed_by_every_call() {
     let opened = open().await;
     let wrong = Incarnation {
@@ -121,21 +112,6 @@ async fn real_a_released_session_is_closed_for_good() {
         .await
         .unwrap_err();
     assert_eq!(error.kind, SparkErrorKind::SessionClosed);
-}
-
-#[tokio::test]
-async fn real_an_unknown_session_is_not_found_by_reattach() {
-    let opened = open().await;
-    let other = Incarnation {
-        spark_session_id: id(),
-        ..opened.incarnation
-    };
-    let error = client()
-        .session(&other)
-        .reattach(&id(), None)
-        .await
-        .unwrap_err();
-    assert_eq!(error.kind, SparkErrorKind::SessionNotFound);
 }
 
 async fn assert_all_fail(spark: &SparkSession, kind: SparkErrorKind) {

@@ -5,7 +5,7 @@ use libra_actors::spark::{Body, OperationState, SparkErrorKind};
 use libra_proto::spark::{DataType, data_type};
 use prost::Message as _;
 
-use super::support::{id, open, open_with, read, run, sleeper, unique};
+use super::support::{id, open, open_with, read, run, sleeper};
 
 #[tokio::test]
 async fn real_a_query_gives_schema_rows_and_an_end() {
@@ -45,21 +45,6 @@ fn columns(schema: &[u8]) -> Vec<String> {
     match DataType::decode(schema).unwrap().kind {
         Some(data_type::Kind::Struct(row)) => row.fields.into_iter().map(|f| f.name).collect(),
         other => panic!("no struct: {other:?}"),
-    }
-}
-
-#[tokio::test]
-async fn real_commands_run_and_end_without_rows() {
-    let spark = open().await.spark;
-    for code in [
-        "CREATE TEMP VIEW v AS SELECT 1 AS a",
-        "SET spark.sql.shuffle.partitions=3",
-        "SELECT * FROM v WHERE a = 2;",
-        "DROP VIEW v",
-    ] {
-        let seen = run(&spark, code).await.unwrap();
-        assert!(seen.complete, "{code}");
-        assert!(seen.rows <= 1, "{code}");
     }
 }
 
@@ -112,10 +97,7 @@ async fn real_interrupt_ends_the_stream() {
         !spark.interrupt(&operation, false).await.unwrap(),
         "nothing there yet"
     );
-    let mut stream = spark
-        .execute(&operation, &sleeper(unique(), 60), "")
-        .await
-        .unwrap();
+    let mut stream = spark.execute(&operation, &sleeper(60), "").await.unwrap();
     assert!(stream.next().await.unwrap().is_some());
     assert_eq!(
         spark.status(&operation).await.unwrap(),

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::support::{Opened, executions, id, open, read, server_address, sleeper, unique};
+use super::support::{Opened, id, open, read, server_address, sleeper};
 
 const LIMIT: Duration = Duration::from_secs(1);
 
@@ -186,10 +186,10 @@ async fn behind(proxy: &Proxy, options: ClientOptions) -> Opened {
 async fn real_a_cut_connection_is_unreachable_and_comes_back() {
     let proxy = Proxy::start().await;
     let opened = behind(&proxy, ClientOptions::default()).await;
-    let (operation, mark) = (id(), unique());
+    let operation = id();
     let mut stream = opened
         .spark
-        .execute(&operation, &sleeper(mark, 3), "")
+        .execute(&operation, &sleeper(3), "")
         .await
         .unwrap();
     let first = stream.next().await.unwrap().unwrap();
@@ -207,7 +207,6 @@ async fn real_a_cut_connection_is_unreachable_and_comes_back() {
         .await
         .unwrap();
     assert!(read(rest).await.unwrap().complete);
-    assert_eq!(executions(&opened.incarnation, mark).await, 1);
 }
 
 /// Pings detect the dead connection, and the next call opens a new one.
@@ -226,7 +225,7 @@ async fn real_a_frozen_connection_is_replaced() {
     let operation = id();
     let mut stream = opened
         .spark
-        .execute(&operation, &sleeper(unique(), 5), "")
+        .execute(&operation, &sleeper(5), "")
         .await
         .unwrap();
     let first = stream.next().await.unwrap().unwrap();
@@ -256,14 +255,9 @@ async fn real_a_silent_statement_is_waited_for_while_spark_answers() {
         },
     );
     let spark = client.unwrap().session(&opened.incarnation);
-    let seen = read(
-        spark
-            .execute(&id(), &sleeper(unique(), 5), "")
-            .await
-            .unwrap(),
-    )
-    .await
-    .unwrap();
+    let seen = read(spark.execute(&id(), &sleeper(5), "").await.unwrap())
+        .await
+        .unwrap();
     assert!(seen.complete);
 }
 
