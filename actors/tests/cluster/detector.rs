@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use libra_actors::lease::{DetectorHandle, Liveness, Options, Refusal, Renewal, Setup};
-use libra_actors::ports::{LeasePort, RenewError};
 use libra_actors::supervisor::Node;
 use libra_proto::registry::NodeState;
 use libra_proto::registry::command::Kind;
@@ -15,32 +13,20 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::node::options;
 use crate::cluster::registry::FakeRegistry;
+use crate::cluster::renewer::{Leader, Port};
 
 /// Lease length plus margin.
 const LIMIT: Duration = Duration::from_millis(1_400);
 const TICK: Duration = Duration::from_millis(50);
 
-/// No leader answers this node.
-struct Silence;
-
-#[async_trait]
-impl LeasePort for Silence {
-    async fn renew(&self) -> Result<(), RenewError> {
-        let reason = "as the test wants it".to_owned();
-        Err(RenewError::Unanswered { reason })
-    }
-
-    async fn rejoin(&self) -> Result<(), RenewError> {
-        Ok(())
-    }
-}
-
 async fn node() -> (Arc<FakeRegistry>, Node) {
     let registry = FakeRegistry::new();
     registry.put_node(1, "a");
     registry.put_node(2, "b");
+    let port = Port::new();
+    port.set(Leader::Hangs);
     let lease = Setup {
-        port: Arc::new(Silence),
+        port,
         options: Options::default(),
     };
     let node = Node::start(options(&registry, Some(lease))).await.unwrap();

@@ -5,28 +5,25 @@ use std::time::Duration;
 use libra_actors::supervisor::Drained;
 
 use crate::cluster::node::Fixture;
-use crate::cluster::until;
 
 #[tokio::test]
-async fn it_waits_until_its_sessions_are_others() {
+async fn a_drain_waits_until_all_sessions_have_moved() {
     let fixture = Fixture::with_session(1).await;
     let node = fixture.start(None).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     let drained = node.drain(Duration::from_secs(20));
     let moved = async {
         // The session keeps running until it is moved.
-        fixture.registry.run(2);
-        until("the next is sent", || fixture.spark.is_attached(2)).await;
+        fixture.run(2).await;
         fixture.registry.move_to(2);
     };
     let (drained, ()) = tokio::join!(drained, moved);
     assert_eq!(drained, Drained { left: 0 });
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
+    fixture.until_detached(1).await;
 }
 
 #[tokio::test]
-async fn it_takes_none_that_come() {
+async fn a_draining_node_serves_no_new_session() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture.spark.know(1);
@@ -42,12 +39,11 @@ async fn it_takes_none_that_come() {
 }
 
 #[tokio::test]
-async fn it_does_not_wait_for_ever() {
+async fn a_drain_times_out() {
     let fixture = Fixture::with_session(1).await;
     let node = fixture.start(None).await;
     let drained = node.drain(Duration::from_millis(100)).await;
     assert_eq!(drained, Drained { left: 1 });
     // A session that was not moved keeps running.
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
 }

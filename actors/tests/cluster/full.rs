@@ -1,7 +1,7 @@
 //! Tests of an owner with a full disk: another node stores the result.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{Finish, NodeState, StatementRecord, StatementState};
+use libra_proto::registry::{NodeState, StatementRecord, StatementState};
 
 use crate::cluster::node::Fixture;
 use crate::cluster::registry::{change_statement, operation};
@@ -27,16 +27,9 @@ fn moves(fixture: &Fixture) -> Vec<(u64, u64, u64)> {
     })
 }
 
-fn ends(fixture: &Fixture) -> Vec<Finish> {
-    fixture.registry.proposed(|kind| match kind {
-        Kind::Finish(finish) => Some(finish.clone()),
-        _ => None,
-    })
-}
-
 /// The error class of the only end that was committed.
 fn class(fixture: &Fixture) -> String {
-    let ends = ends(fixture);
+    let ends = fixture.ends();
     assert_eq!(ends.len(), 1, "{ends:?}");
     ends[0].error.clone().unwrap_or_default().error_class
 }
@@ -50,17 +43,9 @@ fn record(fixture: &Fixture, change: impl FnOnce(&mut StatementRecord)) {
 
 /// Spark sends two responses to the attached client.
 async fn responds(fixture: &Fixture) {
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     fixture.spark.batch(1, "r1");
     fixture.spark.complete(1, "r2");
-}
-
-/// Whether the call would disturb an operation that another node continues.
-fn disturbs(call: &Call) -> bool {
-    match call {
-        Call::Interrupt | Call::Release(_) | Call::ReleaseSession => true,
-        Call::Execute(..) | Call::Reattach(..) | Call::Status(_) | Call::GetVersion => false,
-    }
 }
 
 #[tokio::test]
@@ -75,18 +60,17 @@ async fn a_result_that_this_disk_refuses_is_stored_by_another_node() {
         }
         until("its session is given away", || !moves(&fixture).is_empty()).await;
         assert_eq!(moves(&fixture), [(1, 2, 1)], "{step:?}");
-        until("nobody is attached", || !fixture.spark.is_attached(1)).await;
-        assert_eq!(ends(&fixture), [], "{step:?}");
+        fixture.until_detached(1).await;
+        assert_eq!(fixture.ends(), [], "{step:?}");
         let calls = fixture.spark.calls();
-        assert!(!calls.iter().any(disturbs), "{step:?}: {calls:?}");
+        assert!(!calls.iter().any(Call::disturbs), "{step:?}: {calls:?}");
 
         // This node now acts as the next owner, and has space.
         fixture.store.fill(None);
         let sent = fixture.spark.executions().len();
         fixture.registry.move_to(1);
         responds(&fixture).await;
-        until("it has ended", || !ends(&fixture).is_empty()).await;
-        let end = &ends(&fixture)[0];
+        let end = fixture.until_ended().await;
         let state = (end.epoch, end.state());
         assert_eq!(state, (3, StatementState::Succeeded), "{step:?}");
         assert_eq!(fixture.spark.executions().len(), sent, "sent again");
@@ -97,8 +81,7 @@ async fn a_result_that_this_disk_refuses_is_stored_by_another_node() {
 async fn a_result_that_was_sent_for_before_its_file_could_be_opened_is_left_running() {
     let fixture = among(&[2]).await;
     let _node = fixture.start(None).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     fixture.store.fill(Some(Step::Open));
     // The statement becomes `running` under the actor, so it is sent while the file is opened.
     fixture.registry.run(2);
@@ -106,9 +89,9 @@ async fn a_result_that_was_sent_for_before_its_file_could_be_opened_is_left_runn
     assert_eq!(moves(&fixture), [(1, 2, 2)]);
     let sent = Call::Execute(operation(2), "SELECT 2".to_owned());
     assert_eq!(fixture.spark.count(&sent), 1);
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
-    assert!(!fixture.spark.calls().iter().any(disturbs));
-    assert_eq!(ends(&fixture), []);
+    fixture.until_detached(1).await;
+    assert!(!fixture.spark.calls().iter().any(Call::disturbs));
+    assert_eq!(fixture.ends(), []);
 }
 
 #[tokio::test]
@@ -118,21 +101,21 @@ async fn who_holds_a_copy_is_asked_first_and_the_next_where_it_refuses() {
     let _node = fixture.start(None).await;
     fixture.registry.run(1);
     record(&fixture, |statement| statement.replicas = vec![1, 3]);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     // The outcome of the proposals is still unknown.
     fixture.registry.set_leaderless(true);
     fixture.spark.batch(1, "r1");
     until("it was proposed", || moves(&fixture).len() > 2).await;
     assert!(moves(&fixture).iter().all(|moved| *moved == (1, 3, 1)));
-    assert_eq!(ends(&fixture), [], "an answer that is lost is no refusal");
+    assert_eq!(fixture.ends(), [], "an answer that is lost is no refusal");
     fixture.registry.set_node_state(3, NodeState::Down);
     fixture.registry.set_leaderless(false);
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
+    fixture.until_detached(1).await;
     until("its session is another's", || {
         moves(&fixture).last() == Some(&(1, 2, 1))
     })
     .await;
-    assert_eq!(ends(&fixture), []);
+    assert_eq!(fixture.ends(), []);
 }
 
 #[tokio::test]
@@ -156,14 +139,14 @@ async fn where_nobody_else_can_store_it_the_result_is_lost() {
             statement.not_stored_on = before.to_vec()
         });
         responds(&fixture).await;
-        until("it has ended", || !ends(&fixture).is_empty()).await;
+        fixture.until_ended().await;
         assert_eq!(
             class(&fixture),
             "LIBRA_RESULT_LOST",
             "{others:?} {before:?}"
         );
         assert_eq!(moves(&fixture), []);
-        assert!(ends(&fixture)[0].needs_cleanup);
+        assert!(fixture.ends()[0].needs_cleanup);
     }
 }
 
@@ -176,7 +159,7 @@ async fn a_result_goes_to_no_node_for_the_second_time() {
     fixture.registry.run(1);
     responds(&fixture).await;
     until("its session is given away", || moves(&fixture).len() == 1).await;
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
+    fixture.until_detached(1).await;
     // Node 2 could not store it either, and somebody moves the session back here.
     record(&fixture, |statement| {
         assert_eq!(statement.not_stored_on, [1]);
@@ -184,7 +167,7 @@ async fn a_result_goes_to_no_node_for_the_second_time() {
     });
     fixture.registry.move_to(1);
     responds(&fixture).await;
-    until("it has ended", || !ends(&fixture).is_empty()).await;
+    fixture.until_ended().await;
     assert_eq!(class(&fixture), "LIBRA_RESULT_LOST");
     assert_eq!(moves(&fixture).len(), 1);
 }
@@ -195,12 +178,11 @@ async fn a_statement_is_not_stopped_in_spark_before_its_end_is_committed() {
     let fixture = among(&[]).await;
     fixture.store.fill(Some(Step::Append));
     let _node = fixture.start(None).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     fixture.registry.set_leaderless(true);
     fixture.spark.batch(1, "r1");
-    until("its end is proposed", || ends(&fixture).len() > 1).await;
-    assert!(ends(&fixture).iter().all(|end| end.needs_cleanup));
+    until("its end is proposed", || fixture.ends().len() > 1).await;
+    assert!(fixture.ends().iter().all(|end| end.needs_cleanup));
     let calls = fixture.spark.calls();
-    assert!(!calls.iter().any(disturbs), "{calls:?}");
+    assert!(!calls.iter().any(Call::disturbs), "{calls:?}");
 }

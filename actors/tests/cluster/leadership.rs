@@ -45,20 +45,6 @@ async fn who_does_not_lead_proposes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_break_that_nobody_saw_gives_a_fresh_instance() {
-    let (registry, _node) = node().await;
-    registry.lead(Some(3));
-    sleep(ROUNDS).await;
-    registry.lead(None);
-    registry.lead(Some(4));
-    sleep(ROUNDS).await;
-    let terms = terms(&registry, 0);
-    let last_of_the_third = terms.iter().rposition(|term| *term == 3).unwrap();
-    let first_of_the_fourth = terms.iter().position(|term| *term == 4).unwrap();
-    assert!(last_of_the_third < first_of_the_fourth, "{terms:?}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn leadership_that_comes_and_goes_leaves_one_instance() {
     let (registry, _node) = node().await;
     for term in 1..200 {
@@ -73,6 +59,12 @@ async fn leadership_that_comes_and_goes_leaves_one_instance() {
     // One proposal every 200 ms: only one reaper runs.
     assert!((8..=12).contains(&now.len()), "{now:?}");
     assert!(now.iter().all(|term| *term == 500));
+    let all = terms(&registry, 0);
+    assert!(
+        all.iter()
+            .skip_while(|term| **term != 500)
+            .all(|term| *term == 500)
+    );
 }
 
 /// Deadlines use the registry clock. So a node with a wrong clock finds them overdue at the same time as the
@@ -135,7 +127,7 @@ async fn a_reaper_that_crashes_is_started_again_in_its_term() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_crashes_all_the_time_ends_the_node() {
+async fn a_reaper_in_a_crash_loop_ends_the_node() {
     let (registry, mut node) = node().await;
     registry.panic_times(usize::MAX);
     registry.lead(Some(3));

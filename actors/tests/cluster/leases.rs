@@ -7,10 +7,9 @@ use std::time::Duration;
 use libra_actors::lease::{Options, Setup};
 use libra_actors::supervisor::Node;
 use libra_proto::registry::SessionState;
-use libra_proto::registry::command::Kind;
 
 use crate::cluster::node::Fixture;
-use crate::cluster::registry::operation;
+use crate::cluster::registry::{change_statement, operation};
 use crate::cluster::renewer::{Leader, Port};
 use crate::cluster::spark::Call;
 use crate::cluster::until;
@@ -36,20 +35,11 @@ async fn lose(port: &Port, node: &Node) {
     until("the lease is over", || node.lease().period().is_none()).await;
 }
 
-fn ends(fixture: &Fixture) -> usize {
-    let ends = fixture.registry.proposed(|kind| match kind {
-        Kind::Finish(finish) => Some(finish.job),
-        _ => None,
-    });
-    ends.len()
-}
-
 #[tokio::test]
-async fn nothing_is_sent_stored_or_committed_while_it_is_over() {
+async fn nothing_is_sent_stored_or_committed_without_a_lease() {
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     assert!(fixture.spark.batch(1, "r1"));
     until("its first rows are stored", || {
         fixture.store.appended(1).len() == 1
@@ -67,17 +57,14 @@ async fn nothing_is_sent_stored_or_committed_while_it_is_over() {
     fixture.registry.set_truth(Some(None));
     port.set(Leader::Renews);
     until("the lease is held", || node.lease().period().is_some()).await;
-    until("the owner is asked for", || {
-        fixture.registry.confirmed() > 5
-    })
-    .await;
+    fixture.until_owner_reads_exceed(5).await;
     assert_eq!(fixture.store.appended(1).len(), 1);
     assert_eq!(fixture.spark.executions().len(), sent);
-    assert_eq!(ends(&fixture), 0);
+    assert_eq!(fixture.ends().len(), 0);
     fixture.registry.set_truth(None);
-    until("its end is committed", || ends(&fixture) == 1).await;
+    until("its end is committed", || fixture.ends().len() == 1).await;
     assert_eq!(fixture.store.appended(1).len(), 3);
-    until("the next is sent", || fixture.spark.is_attached(2)).await;
+    fixture.until_attached(2).await;
     let now = fixture.spark.reattaches();
     assert_eq!(now, reattaches, "its stream was held");
 }
@@ -103,10 +90,7 @@ async fn a_wait_that_outlasts_the_lease_ends_at_the_fence() {
     lose(&port, &node).await;
     fixture.registry.set_truth(Some(None));
     port.set(Leader::Renews);
-    until("the owner is asked for", || {
-        fixture.registry.confirmed() > confirmed + 1
-    })
-    .await;
+    fixture.until_owner_reads_exceed(confirmed + 1).await;
     assert_eq!(fixture.spark.count(&Call::GetVersion), tried);
 }
 
@@ -115,26 +99,19 @@ async fn a_wait_that_outlasts_the_lease_ends_at_the_fence() {
 async fn an_owner_that_has_slept_finds_out_before_it_does_anything() {
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     lose(&port, &node).await;
     assert!(fixture.spark.batch(1, "r1") && fixture.spark.complete(1, "r2"));
     fixture.registry.set_truth(Some(Some(false)));
     fixture.registry.run(2);
     fixture.registry.change(|view| {
-        let statement = view.running.remove(0);
-        let mut statement = (*statement).clone();
-        statement.cancel_requested_at_ms = 1;
-        view.running.insert(0, statement.into());
+        change_statement(view, |statement| statement.cancel_requested_at_ms = 1);
     });
     port.set(Leader::Renews);
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
-    until("the owner was asked for", || {
-        fixture.registry.confirmed() > 0
-    })
-    .await;
+    fixture.until_detached(1).await;
+    fixture.until_owner_reads_exceed(0).await;
     assert_eq!(fixture.store.appended(1), []);
-    assert_eq!(ends(&fixture), 0);
+    assert_eq!(fixture.ends().len(), 0);
     let second = Call::Execute(operation(2), "SELECT 2".to_owned());
     assert!(!fixture.spark.has(&second));
     assert!(!fixture.spark.has(&Call::Interrupt));
@@ -145,24 +122,19 @@ async fn an_owner_that_has_slept_finds_out_before_it_does_anything() {
 async fn an_operation_is_not_released_for_another_owner() {
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     fixture.registry.hold_answers(true);
     assert!(fixture.spark.batch(1, "r1") && fixture.spark.complete(1, "r2"));
-    until("its end is committed", || ends(&fixture) == 1).await;
+    until("its end is committed", || fixture.ends().len() == 1).await;
     lose(&port, &node).await;
     fixture.registry.set_truth(Some(Some(false)));
     let asked = fixture.registry.confirmed();
     fixture.registry.hold_answers(false);
     port.set(Leader::Renews);
-    until("the owner is asked for", || {
-        fixture.registry.confirmed() > asked
-    })
-    .await;
+    fixture.until_owner_reads_exceed(asked).await;
     // Once the next statement is sent, a release would have been sent, too.
     fixture.registry.set_truth(None);
-    fixture.registry.run(2);
-    until("the next is sent", || fixture.spark.is_attached(2)).await;
+    fixture.run(2).await;
     assert!(!fixture.spark.has(&Call::Release(operation(1))));
 }
 
@@ -177,13 +149,10 @@ async fn a_session_that_comes_waits_for_the_lease() {
     fixture.registry.set_truth(Some(None));
     fixture.registry.move_to(1);
     port.set(Leader::Renews);
-    until("the owner is asked for", || {
-        fixture.registry.confirmed() > 2
-    })
-    .await;
+    fixture.until_owner_reads_exceed(2).await;
     assert_eq!(fixture.spark.calls(), []);
     fixture.registry.set_truth(None);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     assert_eq!(fixture.spark.executions(), []);
 }
 
@@ -196,12 +165,11 @@ async fn without_the_epoch_check_an_owner_goes_on_unconfirmed() {
     turn_off(&[Safety::EpochCheck]);
     let fixture = Fixture::with_session(1).await;
     let (port, node) = start(&fixture).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     lose(&port, &node).await;
     fixture.registry.set_truth(Some(Some(false)));
     assert!(fixture.spark.batch(1, "r1") && fixture.spark.complete(1, "r2"));
     port.set(Leader::Renews);
-    until("it is ended", || ends(&fixture) == 1).await;
+    until("it is ended", || fixture.ends().len() == 1).await;
     assert_eq!(fixture.registry.confirmed(), 0);
 }

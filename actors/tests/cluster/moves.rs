@@ -4,33 +4,18 @@ use std::time::{Duration, Instant};
 
 use libra_actors::supervisor::Node;
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{Finish, OpenSession, SessionState, StatementState};
+use libra_proto::registry::{OpenSession, SessionState, StatementState};
 
 use crate::cluster::node::{Fixture, options};
 use crate::cluster::registry::{FakeRegistry, STARTED_MS, change_statement, operation};
 use crate::cluster::spark::Call;
 use crate::cluster::until;
 
-fn ends(fixture: &Fixture) -> Vec<Finish> {
-    fixture.registry.proposed(|kind| match kind {
-        Kind::Finish(finish) => Some(finish.clone()),
-        _ => None,
-    })
-}
-
 fn openings(fixture: &Fixture) -> Vec<OpenSession> {
     fixture.registry.proposed(|kind| match kind {
         Kind::OpenSession(open) => Some(open.clone()),
         _ => None,
     })
-}
-
-/// Whether the call would disturb the next owner.
-fn disturbs(call: &Call) -> bool {
-    match call {
-        Call::Interrupt | Call::Release(_) | Call::ReleaseSession => true,
-        Call::Execute(..) | Call::Reattach(..) | Call::Status(_) | Call::GetVersion => false,
-    }
 }
 
 #[tokio::test]
@@ -40,10 +25,9 @@ async fn what_runs_in_a_session_that_comes_is_reattached_and_never_sent() {
     fixture.spark.know(1);
     let _node = fixture.start(None).await;
     fixture.registry.move_to(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     assert!(fixture.spark.batch(1, "r1") && fixture.spark.complete(1, "r2"));
-    until("its end is committed", || !ends(&fixture).is_empty()).await;
-    let end = &ends(&fixture)[0];
+    let end = fixture.until_ended().await;
     assert_eq!(
         (end.job, end.epoch, end.state()),
         (1, 2, StatementState::Succeeded)
@@ -59,10 +43,16 @@ async fn what_runs_in_a_session_that_comes_is_reattached_and_never_sent() {
         !fixture.spark.has(&Call::GetVersion),
         "its Spark session is as it was"
     );
+
+    // A statement that starts after the move is sent at once.
+    fixture.run(2).await;
+    let sent = Call::Execute(operation(2), "SELECT 2".to_owned());
+    assert_eq!(fixture.spark.executions(), [sent]);
+    assert_eq!(fixture.spark.reattaches(), 1);
 }
 
 #[tokio::test]
-async fn one_that_never_arrived_is_sent_with_its_own_id() {
+async fn an_unsent_statement_is_sent_with_its_own_id() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture
@@ -70,7 +60,7 @@ async fn one_that_never_arrived_is_sent_with_its_own_id() {
         .set_clocks(STARTED_MS + 239_000, STARTED_MS);
     let _node = fixture.start(None).await;
     fixture.registry.move_to(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     let sent = Call::Execute(operation(1), "SELECT 1".to_owned());
     let asked = Call::Status(operation(1));
     let reattach = Call::Reattach(operation(1), None);
@@ -80,7 +70,7 @@ async fn one_that_never_arrived_is_sent_with_its_own_id() {
 /// By the registry clock, the statement has been running for four minutes, although this node's own clock is
 /// behind. So it is not sent again.
 #[tokio::test]
-async fn one_that_is_too_old_ends_unknown_whatever_this_nodes_clock_says() {
+async fn an_old_statement_ends_unknown_by_the_registry_clock() {
     let fixture = Fixture::with_session(2).await;
     fixture.registry.run(1);
     fixture
@@ -88,8 +78,7 @@ async fn one_that_is_too_old_ends_unknown_whatever_this_nodes_clock_says() {
         .set_clocks(STARTED_MS + 240_000, STARTED_MS - 600_000);
     let _node = fixture.start(None).await;
     fixture.registry.move_to(1);
-    until("its end is committed", || !ends(&fixture).is_empty()).await;
-    let end = &ends(&fixture)[0];
+    let end = fixture.until_ended().await;
     let class = end.error.clone().unwrap_or_default().error_class;
     assert_eq!((end.epoch, class.as_str()), (2, "LIBRA_OUTCOME_UNKNOWN"));
     let sent = fixture.spark.executions();
@@ -100,28 +89,13 @@ async fn one_that_is_too_old_ends_unknown_whatever_this_nodes_clock_says() {
 }
 
 #[tokio::test]
-async fn what_starts_after_the_move_is_sent_at_once() {
-    let fixture = Fixture::with_session(2).await;
-    fixture.registry.run(1);
-    fixture.spark.know(1);
-    let _node = fixture.start(None).await;
-    fixture.registry.move_to(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
-    fixture.registry.run(2);
-    until("the next is sent", || fixture.spark.is_attached(2)).await;
-    let sent = Call::Execute(operation(2), "SELECT 2".to_owned());
-    assert_eq!(fixture.spark.executions(), [sent]);
-    assert_eq!(fixture.spark.reattaches(), 1);
-}
-
-#[tokio::test]
-async fn an_owner_that_is_none_any_more_lets_everything_go_as_it_is() {
+async fn a_former_owner_leaves_its_operations_untouched() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
     fixture.registry.run(1);
     // The actor reattaches to a statement that was already running, and sends a new one. Both are fine here.
     fixture.spark.know(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     assert!(fixture.spark.batch(1, "r1"));
     until("its first rows are stored", || {
         fixture.store.appended(1).len() == 1
@@ -134,7 +108,7 @@ async fn an_owner_that_is_none_any_more_lets_everything_go_as_it_is() {
         view.session.set_state(SessionState::Closing);
         change_statement(view, |statement| statement.cancel_requested_at_ms = 1);
     });
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
+    fixture.until_detached(1).await;
     until("its live signs are taken back", || {
         fixture.board.was_cleared(1)
     })
@@ -147,15 +121,15 @@ async fn an_owner_that_is_none_any_more_lets_everything_go_as_it_is() {
     fixture.registry.run(2);
     // Any call of the old actor would come before the new actor attaches.
     fixture.registry.move_to(1);
-    until("it comes back", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     let calls = fixture.spark.calls();
     let back = calls
         .iter()
         .rposition(|call| *call == Call::Reattach(operation(1), Some("r1".to_owned())))
         .unwrap();
-    assert!(!calls[..back].iter().any(disturbs), "{calls:?}");
+    assert!(!calls[..back].iter().any(Call::disturbs), "{calls:?}");
     assert_eq!(fixture.store.appended(1), [(1, "r1".to_owned())]);
-    assert_eq!(ends(&fixture), []);
+    assert_eq!(fixture.ends(), []);
 }
 
 #[tokio::test]
@@ -188,8 +162,7 @@ async fn a_session_that_leaves_while_it_is_opened_is_opened_by_the_next_owner() 
 async fn a_closed_session_that_is_reopened_elsewhere_stays_there() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     fixture.registry.change(|view| {
         view.running.clear();
         view.session.set_state(SessionState::Closed);
@@ -203,7 +176,7 @@ async fn a_closed_session_that_is_reopened_elsewhere_stays_there() {
         });
     };
     reopen(2);
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
+    fixture.until_detached(1).await;
     reopen(1);
     until("it is open", || !openings(&fixture).is_empty()).await;
     let epochs: Vec<u64> = openings(&fixture).iter().map(|open| open.epoch).collect();
@@ -265,24 +238,20 @@ async fn a_session_whose_server_this_node_cannot_use_fails_with_the_reason() {
 async fn a_result_that_another_writes_is_left_alone() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     fixture.registry.set_truth(Some(None));
     fixture.store.supersede();
     assert!(fixture.spark.batch(1, "r1"));
-    until("the owner is asked for", || {
-        fixture.registry.confirmed() > 2
-    })
-    .await;
+    fixture.until_owner_reads_exceed(2).await;
     fixture.registry.set_truth(Some(Some(false)));
     fixture.registry.move_to(2);
-    until("nobody is attached", || !fixture.spark.is_attached(1)).await;
+    fixture.until_detached(1).await;
     until("its live signs are taken back", || {
         fixture.board.was_cleared(1)
     })
     .await;
-    assert!(!fixture.spark.calls().iter().any(disturbs));
-    assert_eq!(ends(&fixture), []);
+    assert!(!fixture.spark.calls().iter().any(Call::disturbs));
+    assert_eq!(fixture.ends(), []);
     assert_eq!(fixture.store.appended(1), []);
 }
 
@@ -291,37 +260,15 @@ async fn a_result_that_another_writes_is_left_alone() {
 async fn who_was_cut_off_does_not_attach_again_before_it_is_known_to_be_the_owner() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     let reattaches = fixture.spark.reattaches();
     fixture.registry.set_truth(Some(None));
-    fixture.spark.disconnect(1);
-    until("the owner is asked for", || {
-        fixture.registry.confirmed() > 2
-    })
-    .await;
+    fixture.spark.fail(1, "INVALID_CURSOR.DISCONNECTED");
+    fixture.until_owner_reads_exceed(2).await;
     assert_eq!(fixture.spark.reattaches(), reattaches);
     fixture.registry.set_truth(None);
-    until("it is attached again", || fixture.spark.is_attached(1)).await;
+    fixture.until_attached(1).await;
     // There is a pause between two reads of the owner.
     let asked = fixture.registry.confirmed();
     assert!(asked < 20, "{asked}");
-}
-
-#[cfg(feature = "safety-switches")]
-#[tokio::test]
-async fn without_the_id_first_spark_knows_nothing_of_the_committed_operation() {
-    use libra_proto::safety::{Safety, turn_off};
-
-    turn_off(&[Safety::OperationIdFirst]);
-    let fixture = Fixture::with_session(2).await;
-    fixture.registry.run(1);
-    let _node = fixture.start(None).await;
-    fixture.registry.move_to(1);
-    until("it is sent", || !fixture.spark.executions().is_empty()).await;
-    let sent = fixture.spark.executions();
-    assert!(
-        matches!(&sent[0], Call::Execute(id, sql) if sql == "SELECT 1" && *id != operation(1)),
-        "{sent:?}"
-    );
 }

@@ -7,10 +7,13 @@ use libra_actors::lease;
 use libra_actors::session::DefaultConf;
 use libra_actors::spark::{ClientOptions, ServerAddress};
 use libra_actors::supervisor::{Node, NodeOptions, RestartPolicy};
+use libra_proto::registry::Finish;
+use libra_proto::registry::command::Kind;
 
 use crate::cluster::registry::FakeRegistry;
 use crate::cluster::spark::Spark;
 use crate::cluster::store::{Board, Store};
+use crate::cluster::until;
 
 pub(crate) struct Fixture {
     pub(crate) registry: Arc<FakeRegistry>,
@@ -48,6 +51,37 @@ impl Fixture {
         options.results = Arc::new(self.store.clone());
         options.live = Arc::clone(&self.board) as _;
         Node::start(options).await.unwrap()
+    }
+
+    /// Starts a statement, and waits until the node reads its responses.
+    pub(crate) async fn run(&self, job: u64) {
+        self.registry.run(job);
+        self.until_attached(job).await;
+    }
+
+    pub(crate) async fn until_attached(&self, job: u64) {
+        until("it is attached", || self.spark.is_attached(job)).await;
+    }
+
+    pub(crate) async fn until_detached(&self, job: u64) {
+        until("nobody is attached", || !self.spark.is_attached(job)).await;
+    }
+
+    pub(crate) async fn until_owner_reads_exceed(&self, count: usize) {
+        until("the owner is read", || self.registry.confirmed() > count).await;
+    }
+
+    /// Returns the first end that is proposed.
+    pub(crate) async fn until_ended(&self) -> Finish {
+        until("an end is proposed", || !self.ends().is_empty()).await;
+        self.ends().remove(0)
+    }
+
+    pub(crate) fn ends(&self) -> Vec<Finish> {
+        self.registry.proposed(|kind| match kind {
+            Kind::Finish(finish) => Some(finish.clone()),
+            _ => None,
+        })
     }
 }
 

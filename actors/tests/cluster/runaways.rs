@@ -8,13 +8,6 @@ use crate::cluster::registry::{change_statement, operation};
 use crate::cluster::spark::Call;
 use crate::cluster::until;
 
-fn ends(fixture: &Fixture) -> Vec<Finish> {
-    fixture.registry.proposed(|kind| match kind {
-        Kind::Finish(finish) => Some(finish.clone()),
-        _ => None,
-    })
-}
-
 fn freed(fixture: &Fixture) -> Vec<u64> {
     fixture.registry.proposed(|kind| match kind {
         Kind::CleanupDone(done) => Some(done.job),
@@ -24,15 +17,13 @@ fn freed(fixture: &Fixture) -> Vec<u64> {
 
 /// Runs statement 1 and cancels it. Returns its end.
 async fn cancelled(fixture: &Fixture) -> Finish {
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     fixture.registry.change(|view| {
         change_statement(view, |statement| statement.cancel_requested_at_ms = 1);
     });
     until("it is interrupted", || fixture.spark.has(&Call::Interrupt)).await;
-    fixture.spark.cancelled(1);
-    until("its end is committed", || !ends(fixture).is_empty()).await;
-    ends(fixture).remove(0)
+    fixture.spark.fail(1, "OPERATION_CANCELED");
+    fixture.until_ended().await
 }
 
 #[tokio::test]
@@ -51,11 +42,10 @@ async fn a_cancelled_statement_keeps_its_slot_only_if_it_has_tasks() {
 async fn a_successful_statement_ends_without_a_question() {
     let fixture = Fixture::with_session(1).await;
     let _node = fixture.start(None).await;
-    fixture.registry.run(1);
-    until("it is attached", || fixture.spark.is_attached(1)).await;
+    fixture.run(1).await;
     assert!(fixture.spark.batch(1, "r1") && fixture.spark.complete(1, "r2"));
-    until("its end is committed", || !ends(&fixture).is_empty()).await;
-    assert!(!ends(&fixture)[0].needs_cleanup);
+    fixture.until_ended().await;
+    assert!(!fixture.ends()[0].needs_cleanup);
     assert_eq!(fixture.spark.asked_for_tasks(), 0);
 }
 

@@ -44,6 +44,16 @@ pub(crate) enum Call {
     GetVersion,
 }
 
+impl Call {
+    /// Whether the call would disturb an operation that another node continues.
+    pub(crate) fn disturbs(&self) -> bool {
+        matches!(
+            self,
+            Self::Interrupt | Self::Release(_) | Self::ReleaseSession
+        )
+    }
+}
+
 type Answers = mpsc::Sender<Result<ExecutePlanResponse, Status>>;
 
 pub(crate) struct Spark {
@@ -161,19 +171,10 @@ impl Spark {
         answers.try_send(Ok(response)).is_ok()
     }
 
-    /// Another client attaches: the attached one gets an error.
-    pub(crate) fn disconnect(&self, job: u64) {
-        let mut inner = self.lock();
-        if let Some((_, answers)) = inner.attached.remove(&operation(job)) {
-            let _ = answers.try_send(Err(spark_error("INVALID_CURSOR.DISCONNECTED")));
-        }
-    }
-
-    /// Spark has cancelled the statement's operation: the attached client gets an error.
-    pub(crate) fn cancelled(&self, job: u64) {
-        let mut inner = self.lock();
-        if let Some((_, answers)) = inner.attached.remove(&operation(job)) {
-            let _ = answers.try_send(Err(spark_error("OPERATION_CANCELED")));
+    /// Ends the stream of the attached client with an error of this class.
+    pub(crate) fn fail(&self, job: u64, class: &str) {
+        if let Some((_, answers)) = self.lock().attached.remove(&operation(job)) {
+            let _ = answers.try_send(Err(spark_error(class)));
         }
     }
 

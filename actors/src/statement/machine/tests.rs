@@ -33,6 +33,12 @@ fn machine(recovery: RecoveryState) -> Machine {
     Machine::new(Limits::default(), recovery)
 }
 
+fn begun(recovery: RecoveryState) -> Machine {
+    let mut machine = machine(recovery);
+    machine.on(Event::Begin, at(0));
+    machine
+}
+
 fn class_of(action: &Action) -> &str {
     match action {
         Action::Finish {
@@ -53,10 +59,7 @@ fn not_found(recovery: RecoveryState) -> (Machine, Action) {
 
 #[test]
 fn a_statement_that_was_just_sent_is_left_alone_until_spark_has_started_it() {
-    let mut machine = machine(RecoveryState {
-        fresh: false,
-        ..FRESH
-    });
+    let mut machine = machine(RECOVERED);
     let after = |running_for_ms| Now {
         monotonic_ms: 0,
         running_for_ms,
@@ -81,16 +84,6 @@ fn a_fresh_statement_is_sent_at_once_and_ends_with_its_result() {
 }
 
 #[test]
-fn a_recovered_statement_is_reattached_first() {
-    let (mut machine, action) = not_found(RECOVERED);
-    assert_eq!(action, Action::AskStatus);
-    assert_eq!(
-        machine.on(Event::Status(KnownStatus::Unknown), at(2)),
-        Action::Execute
-    );
-}
-
-#[test]
 fn nothing_is_sent_again_once_spark_may_have_forgotten() {
     let (mut machine, _) = not_found(RECOVERED);
     let late = Now {
@@ -111,10 +104,7 @@ fn nothing_is_sent_again_once_spark_may_have_forgotten() {
 fn a_cancel_that_comes_while_spark_is_asked_is_honoured() {
     let (mut machine, action) = not_found(RECOVERED);
     assert_eq!(action, Action::AskStatus);
-    machine.set_intents(Intents {
-        cancel: true,
-        timeout: false,
-    });
+    machine.set_intents(CANCEL);
     assert_eq!(
         machine.on(Event::Status(KnownStatus::Unknown), at(2)),
         Action::Poison
@@ -134,30 +124,6 @@ fn nothing_is_sent_again_once_a_response_was_seen() {
     );
 }
 
-/// No stored response was found. Spark has the whole result, only its end, or nothing.
-#[test]
-fn a_recovered_result_is_read_from_its_first_response() {
-    let rows = [
-        (Event::Attached, Action::Read, ""),
-        (
-            Event::Failed(Failure::PositionLost),
-            stop_in_spark(lost(
-                "Spark no longer has the part of the result that is missing here",
-                Written::Unknown,
-            )),
-            "LIBRA_RESULT_LOST",
-        ),
-        (Event::Failed(Failure::NotFound), Action::AskStatus, ""),
-    ];
-    for (event, expected, class) in rows {
-        let mut machine = machine(RECOVERED);
-        assert_eq!(machine.on(Event::Begin, at(0)), Action::Reattach);
-        let action = machine.on(event, at(1));
-        assert_eq!(class_of(&action), class);
-        assert_eq!(action, expected);
-    }
-}
-
 #[test]
 fn nothing_is_sent_again_to_a_server_without_memory() {
     let (_, action) = not_found(RecoveryState {
@@ -165,13 +131,6 @@ fn nothing_is_sent_again_to_a_server_without_memory() {
         ..RECOVERED
     });
     assert_eq!(class_of(&action), "LIBRA_OUTCOME_UNKNOWN");
-}
-
-#[test]
-fn a_finished_and_released_operation_is_a_lost_result() {
-    let (mut machine, _) = not_found(RECOVERED);
-    let action = machine.on(Event::Status(KnownStatus::Succeeded), at(2));
-    assert_eq!(class_of(&action), "LIBRA_RESULT_LOST");
 }
 
 #[test]
@@ -185,11 +144,10 @@ fn a_forgotten_write_is_unknown_even_if_it_was_cancelled() {
         (Failure::Poisoned, false, Intents::default(), unknown),
         (Failure::Poisoned, false, CANCEL, ""),
     ] {
-        let mut machine = machine(RecoveryState {
+        let mut machine = begun(RecoveryState {
             only_reads,
             ..RECOVERED
         });
-        machine.on(Event::Begin, at(0));
         machine.set_intents(intents);
         let action = machine.on(Event::Failed(failure.clone()), at(1));
         assert_eq!(
@@ -221,10 +179,7 @@ fn an_id_in_use_is_attached_to() {
 #[test]
 fn a_cancelled_statement_that_never_arrived_is_poisoned_first() {
     let mut machine = machine(RECOVERED);
-    machine.set_intents(Intents {
-        cancel: true,
-        timeout: false,
-    });
+    machine.set_intents(CANCEL);
     assert_eq!(machine.on(Event::Begin, at(0)), Action::Reattach);
     assert_eq!(
         machine.on(Event::Failed(Failure::NotFound), at(1)),
@@ -236,10 +191,7 @@ fn a_cancelled_statement_that_never_arrived_is_poisoned_first() {
 #[test]
 fn poisoning_a_statement_that_arrived_late_attaches_to_it() {
     let mut machine = machine(RECOVERED);
-    machine.set_intents(Intents {
-        cancel: true,
-        timeout: false,
-    });
+    machine.set_intents(CANCEL);
     machine.on(Event::Begin, at(0));
     machine.on(Event::Failed(Failure::NotFound), at(1));
     assert_eq!(machine.on(Event::Arrived, at(2)), Action::Reattach);
@@ -279,20 +231,15 @@ fn a_write_that_spark_may_have_forgotten_does_not_end_as_cancelled() {
 
 #[test]
 fn a_result_that_completed_wins_over_a_cancel() {
-    let mut machine = machine(FRESH);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(1));
-    machine.set_intents(Intents {
-        cancel: true,
-        timeout: false,
-    });
+    machine.set_intents(CANCEL);
     assert_eq!(machine.on(Event::Complete, at(2)), finish(End::Succeeded));
 }
 
 #[test]
 fn cancelled_without_intent_is_interrupted() {
-    let mut machine = machine(FRESH);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(FRESH);
     let action = machine.on(
         Event::Failed(Failure::Canceled(Stopped::BeforeAnyEffect)),
         at(1),
@@ -307,8 +254,7 @@ fn a_stopped_write_ends_as_far_as_it_had_come() {
         (Stopped::Unclear, "LIBRA_OUTCOME_UNKNOWN"),
         (Stopped::AfterItsEnd, "LIBRA_RESULT_LOST"),
     ] {
-        let mut machine = machine(FRESH);
-        machine.on(Event::Begin, at(0));
+        let mut machine = begun(FRESH);
         machine.set_intents(CANCEL);
         let action = machine.on(Event::Failed(Failure::Canceled(stopped)), at(1));
         assert_eq!(class_of(&action), expected, "{stopped:?}");
@@ -319,8 +265,7 @@ fn a_stopped_write_ends_as_far_as_it_had_come() {
 
 #[test]
 fn a_stop_that_spark_does_not_answer_ends_a_sent_statement_unknown_and_keeps_its_slot() {
-    let mut sent = machine(FRESH);
-    sent.on(Event::Begin, at(0));
+    let mut sent = begun(FRESH);
     sent.set_intents(CANCEL);
     let action = sent.on(Event::StopUnanswered, at(1));
     assert_eq!(class_of(&action), "LIBRA_OUTCOME_UNKNOWN");
@@ -329,17 +274,15 @@ fn a_stop_that_spark_does_not_answer_ends_a_sent_statement_unknown_and_keeps_its
     };
     assert!(needs_cleanup);
 
-    let mut reads = machine(RecoveryState {
+    let mut reads = begun(RecoveryState {
         only_reads: true,
         ..FRESH
     });
-    reads.on(Event::Begin, at(0));
     reads.set_intents(CANCEL);
     let action = reads.on(Event::StopUnanswered, at(1));
     assert_eq!(action, stop_in_spark(End::Cancelled), "nothing was written");
 
-    let mut refused = machine(FRESH);
-    refused.on(Event::Begin, at(0));
+    let mut refused = begun(FRESH);
     refused.on(Event::Failed(Failure::Refused), at(1));
     refused.set_intents(CANCEL);
     let action = refused.on(Event::StopUnanswered, at(2));
@@ -348,8 +291,7 @@ fn a_stop_that_spark_does_not_answer_ends_a_sent_statement_unknown_and_keeps_its
 
 #[test]
 fn three_seconds_of_refusals_end_a_sent_statement_unknown_and_keep_its_slot() {
-    let mut machine = machine(FRESH);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(10));
     let reset = Event::Failed(Failure::Unreachable("reset".into()));
     assert!(matches!(
@@ -386,8 +328,7 @@ fn three_seconds_of_refusals_end_a_sent_statement_unknown_and_keep_its_slot() {
 
 #[test]
 fn a_break_in_the_refusals_starts_the_three_seconds_anew() {
-    let mut machine = machine(RECOVERED);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(RECOVERED);
     machine.on(Event::Failed(Failure::Refused), at(0));
     machine.on(
         Event::Failed(Failure::Unreachable("timeout".into())),
@@ -426,8 +367,7 @@ fn a_statement_that_was_never_sent_waits_for_spark() {
 
 #[test]
 fn a_black_hole_is_no_death_for_four_minutes() {
-    let mut machine = machine(RECOVERED);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(RECOVERED);
     for now in [0, 60_000, 239_999] {
         let action = machine.on(
             Event::Failed(Failure::Unreachable("timeout".into())),
@@ -457,8 +397,7 @@ fn a_black_hole_is_no_death_for_four_minutes() {
 
 #[test]
 fn disconnected_is_not_reattached_before_the_epoch_is_confirmed() {
-    let mut machine = machine(RECOVERED);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(RECOVERED);
     machine.on(Event::Attached, at(1));
     assert_eq!(
         machine.on(Event::Failed(Failure::Disconnected), at(2)),
@@ -479,10 +418,7 @@ fn a_lost_position_of_a_cancelled_query_ends_it_cancelled() {
         seen: true,
         ..RECOVERED
     });
-    machine.set_intents(Intents {
-        cancel: true,
-        timeout: false,
-    });
+    machine.set_intents(CANCEL);
     machine.on(Event::Begin, at(0));
     let action = machine.on(Event::Failed(Failure::PositionLost), at(1));
     assert_eq!(action, stop_in_spark(End::Cancelled));
@@ -505,14 +441,14 @@ fn what_cannot_be_stored_here_is_left_as_it_is_in_spark_and_what_is_damaged_is_n
         assert_eq!(action, Action::Leave { cause });
         let damaged = Failure::Damaged("a gap".to_owned());
         let action = machine.on(Event::Failed(damaged), at(2));
+        assert_eq!(class_of(&action), "LIBRA_RESULT_LOST");
         assert_eq!(action, stop_in_spark(lost("a gap", Written::Unknown)));
     }
 }
 
 #[test]
 fn refused_credentials_end_a_new_statement_at_once() {
-    let mut machine = machine(FRESH);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(FRESH);
     let rejected = Failure::Rejected("no such token".into());
     let action = machine.on(Event::Failed(rejected), at(1));
     let error = ErrorClass::SparkUnreachable.error("no such token");
@@ -522,8 +458,7 @@ fn refused_credentials_end_a_new_statement_at_once() {
 /// How long, in ms, a running statement is retried if each attempt ends with `failure` after this number of
 /// responses.
 fn tried_for(failure: &Failure, responses: usize, attempt_ms: u64) -> u64 {
-    let mut machine = machine(FRESH);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(0));
     for now in (0..3_600_000).step_by(usize::try_from(attempt_ms).unwrap()) {
         for _ in 0..responses {
@@ -553,8 +488,7 @@ fn a_stopped_spark_context_ends_a_statement_at_once_and_is_named() {
         (FRESH, false, "LIBRA_OUTCOME_UNKNOWN"),
         (reads, false, "LIBRA_SPARK_UNREACHABLE"),
     ] {
-        let mut machine = machine(recovery);
-        machine.on(Event::Begin, at(0));
+        let mut machine = begun(recovery);
         let ended = machine.on(Event::Failed(Failure::ContextStopped { refused }), at(1));
         assert_eq!(class_of(&ended), class, "{recovery:?} {refused}");
         assert!(format!("{ended:?}").contains("SparkContext"), "{ended:?}");
@@ -587,11 +521,10 @@ fn a_java_error_ends_a_statement_that_runs_no_more() {
         (true, KnownStatus::Running, ""),
         (true, KnownStatus::Succeeded, ""),
     ] {
-        let mut machine = machine(RecoveryState {
+        let mut machine = begun(RecoveryState {
             only_reads,
             ..FRESH
         });
-        machine.on(Event::Begin, at(0));
         let waits = machine.on(java_error(), at(1));
         assert!(
             matches!(waits, Action::Wait { .. }),
@@ -613,8 +546,7 @@ fn a_lost_connection_is_waited_for() {
     assert_eq!(tried_for(&reset, 0, 2_000), 240_000);
     // This is like a proxy that closes streams after a minute without data.
     assert_eq!(tried_for(&reset, 1, 60_000), 3_600_000);
-    let mut machine = machine(FRESH);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(FRESH);
     for attempt in 0..1_000 {
         // Each attempt receives more responses than the last one.
         for _ in 0..attempt + 1 {
@@ -630,8 +562,7 @@ fn a_lost_connection_is_waited_for() {
 #[test]
 fn a_session_changed_in_answer_to_the_first_send_means_never_sent() {
     let lost = Failure::SessionLost("SESSION_CHANGED".into());
-    let mut fresh = machine(FRESH);
-    fresh.on(Event::Begin, at(0));
+    let mut fresh = begun(FRESH);
     let action = fresh.on(Event::Failed(lost.clone()), at(1));
     assert!(matches!(
         action,
@@ -640,8 +571,7 @@ fn a_session_changed_in_answer_to_the_first_send_means_never_sent() {
             ..
         }
     ));
-    let mut recovered = machine(RECOVERED);
-    recovered.on(Event::Begin, at(0));
+    let mut recovered = begun(RECOVERED);
     let action = recovered.on(Event::Failed(lost), at(1));
     assert!(matches!(
         action,
@@ -755,7 +685,16 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
     };
     let not_found = Event::Failed(Failure::NotFound);
     let unknown = Event::Status(KnownStatus::Unknown);
-    let rows: [(&str, &[Event], Now, Action); 7] = [
+    let rows: [(&str, &[Event], Now, Action); 8] = [
+        (
+            "Spark has only the end of its result",
+            &[Event::Failed(Failure::PositionLost)],
+            young,
+            stop_in_spark(lost(
+                "Spark no longer has the part of the result that is missing here",
+                Written::Unknown,
+            )),
+        ),
         ("it runs on", &[Event::Attached], old, Action::Read),
         (
             "nobody knows it",
@@ -812,8 +751,7 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
 
 #[test]
 fn an_owner_that_nobody_knows_is_asked_for_again_after_a_pause() {
-    let mut machine = machine(FRESH);
-    machine.on(Event::Begin, at(0));
+    let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(1));
     machine.on(Event::Failed(Failure::Disconnected), at(2));
     for now in 3..10 {
