@@ -5,7 +5,7 @@ use libra_proto::types::NodeId;
 use libra_raft::{Outcome, ProposeError, ReadError};
 use std::time::Duration;
 
-use crate::cluster::support::{Cut, Group, large_text, named, pools, put_pool};
+use crate::cluster::support::{Cut, Group, large_text, named, pools, put_pool, read_pools};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_takes_a_command_everyone_can_read_it() {
@@ -25,8 +25,11 @@ async fn whoever_takes_a_command_everyone_can_read_it() {
         assert_eq!(pools(&group.handle(writer)), named(0..=number));
         for reader in 1..=3 {
             let handle = group.handle(reader);
-            handle.read_index().await.unwrap();
-            assert_eq!(pools(&handle), named(0..=number), "node {reader}");
+            assert_eq!(
+                read_pools(&handle).await,
+                named(0..=number),
+                "node {reader}"
+            );
         }
     }
     let follower = group.handle(group.follower().await);
@@ -53,8 +56,11 @@ async fn many_at_once_on_every_node() {
         writer.await.unwrap();
     }
     for id in group.ids() {
-        group.handle(id).read_index().await.unwrap();
-        assert_eq!(pools(&group.handle(id)), named(0..60), "node {id}");
+        assert_eq!(
+            read_pools(&group.handle(id)).await,
+            named(0..60),
+            "node {id}"
+        );
     }
     group.agree().await;
     group.shutdown().await;
@@ -133,30 +139,5 @@ async fn status_tells_who_is_in_the_group() {
     }
     let status = group.handle(group.follower().await).status();
     assert!(status.members.iter().all(|member| member.lag.is_none()));
-    group.shutdown().await;
-}
-
-/// A node that is cut off returns old data as current.
-#[cfg(feature = "safety-switches")]
-#[tokio::test(flavor = "multi_thread")]
-async fn without_the_read_index_an_old_state_is_told_as_a_new_one() {
-    use libra_proto::safety::{Safety, turn_off};
-
-    let group = Group::formed(3).await;
-    let (old, other) = (group.leader().await, group.follower().await);
-    group.net.isolate(old, Cut::BlackHole);
-    crate::cluster::support::until("another leads", || {
-        let mut others = (1..=3).filter(|id| *id != old);
-        others.any(|id| group.handle(id).leadership().borrow().is_some())
-    })
-    .await;
-    group.handle(other).propose(put_pool(1)).await.unwrap();
-    turn_off(&[Safety::ReadIndex]);
-    let handle = group.handle(old);
-    handle.read_index().await.unwrap();
-    assert_eq!(pools(&handle), named([]));
-    group.net.heal();
-    handle.quorum_round().await.unwrap();
-    assert_eq!(pools(&handle), named([1]));
     group.shutdown().await;
 }

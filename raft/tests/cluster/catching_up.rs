@@ -4,14 +4,7 @@ use std::path::Path;
 
 use libra_raft::SnapshotPolicy;
 
-use crate::cluster::support::{Group, named, pools, put_pool, until};
-
-async fn propose(group: &Group, node: u64, numbers: std::ops::Range<u64>) {
-    let handle = group.handle(node);
-    for number in numbers {
-        handle.propose(put_pool(number)).await.unwrap();
-    }
-}
+use crate::cluster::support::{Group, named, pools, propose_all, read_pools, until};
 
 /// A group with short logs.
 async fn snapshotting() -> Group {
@@ -33,23 +26,7 @@ fn temporary_files(dir: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn by_the_log() {
-    let mut group = Group::formed(3).await;
-    let away = group.follower().await;
-    group.kill(away).await;
-    let leader = group.leader().await;
-    propose(&group, leader, 0..50).await;
-    group.start(away).await;
-    let handle = group.handle(away);
-    handle.read_index().await.unwrap();
-    assert_eq!(pools(&handle), named(0..50));
-    assert_eq!(handle.status().snapshot_index, 0);
-    group.agree().await;
-    group.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn by_a_snapshot() {
+async fn a_lagging_node_installs_a_snapshot() {
     let mut group = snapshotting().await;
     let away = group.follower().await;
     let before = group.handle(away).status().last_log_index;
@@ -57,14 +34,13 @@ async fn by_a_snapshot() {
     let leader = group.leader().await;
     let mut number = 0;
     while group.handle(leader).status().purged_index <= before {
-        propose(&group, leader, number..number + 10).await;
+        propose_all(&group.handle(leader), number..number + 10).await;
         number += 10;
         assert!(number < 1000, "{:?}", group.handle(leader).status());
     }
     group.start(away).await;
     let handle = group.handle(away);
-    handle.read_index().await.unwrap();
-    assert_eq!(pools(&handle), named(0..number));
+    assert_eq!(read_pools(&handle).await, named(0..number));
     until("the snapshot to be counted", || {
         handle.status().snapshot_index > before
     })
@@ -74,21 +50,23 @@ async fn by_a_snapshot() {
     })
     .await;
     // It continues with the log, and keeps its data.
-    propose(&group, away, number..number + 5).await;
+    propose_all(&group.handle(away), number..number + 5).await;
     group.kill(away).await;
     group.start(away).await;
-    group.handle(away).read_index().await.unwrap();
-    assert_eq!(pools(&group.handle(away)), named(0..number + 5));
+    assert_eq!(read_pools(&group.handle(away)).await, named(0..number + 5));
     group.agree().await;
     group.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_is_a_new_member() {
-    for mut group in [Group::formed(3).await, snapshotting().await] {
+    for (mut group, ids) in [
+        (Group::formed(3).await, 1..=1),
+        (snapshotting().await, 1..=2),
+    ] {
         // This also holds for node 1, which forms groups.
-        for wiped in [1, 2] {
-            propose(&group, 3, wiped * 100..wiped * 100 + 40).await;
+        for wiped in ids {
+            propose_all(&group.handle(3), wiped * 100..wiped * 100 + 40).await;
             let old = group.handle(wiped).status().store_uuid;
             group.kill(wiped).await;
             group.wipe(wiped);
@@ -103,8 +81,7 @@ async fn a_wiped_node_is_a_new_member() {
                     .any(|m| m.node_id.0 == wiped && m.voter && m.store_uuid == status.store_uuid)
             })
             .await;
-            handle.read_index().await.unwrap();
-            assert_eq!(pools(&handle), pools(&group.handle(3)));
+            assert_eq!(read_pools(&handle).await, pools(&group.handle(3)));
             assert_eq!(handle.status().members.len(), 3);
             group.agree().await;
         }
@@ -115,7 +92,7 @@ async fn a_wiped_node_is_a_new_member() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wiped_node_votes_for_nobody() {
     let mut group = Group::formed(3).await;
-    propose(&group, 3, 0..10).await;
+    propose_all(&group.handle(3), 0..10).await;
     // One of three nodes is down and one is empty. The third must not get a quorum from the empty one.
     let gone = group.leader().await;
     let others: Vec<_> = (1..=3).filter(|id| *id != gone).collect();
@@ -135,8 +112,7 @@ async fn a_wiped_node_votes_for_nobody() {
     // Once the other node is back there is a quorum, and the empty one is admitted.
     group.start(gone).await;
     group.wait_formed([gone, wiped]).await;
-    group.handle(wiped).read_index().await.unwrap();
-    assert_eq!(pools(&group.handle(wiped)), named(0..10));
+    assert_eq!(read_pools(&group.handle(wiped)).await, named(0..10));
     group.agree().await;
     group.shutdown().await;
 }

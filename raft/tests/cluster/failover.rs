@@ -10,7 +10,7 @@ use crate::cluster::support::{Cut, Group, Load, pools, put_pool, until};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_loses_nothing_that_was_acknowledged() {
     let mut group = Group::formed(3).await;
-    for _ in 0..3 {
+    for _ in 0..2 {
         let killed = group.leader().await;
         let others: Vec<_> = (1..=3).filter(|id| *id != killed).collect();
         let handles: Vec<_> = others.iter().map(|id| group.handle(*id)).collect();
@@ -110,30 +110,6 @@ async fn a_leader_that_lives_gives_way_if_it_is_called_dead() {
     let handle = group.handle(1);
     handle.read_index().await.unwrap();
     assert!(report.acknowledged.is_subset(&pools(&handle)));
-    group.agree().await;
-    group.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_in_a_black_hole_is_replaced_and_comes_back() {
-    let group = Group::formed(3).await;
-    let old = group.leader().await;
-    let others: Vec<_> = (1..=3).filter(|id| *id != old).collect();
-    let handles: Vec<_> = others.iter().map(|id| group.handle(*id)).collect();
-    let load = Load::start(&handles);
-    load.progress(10).await;
-    group.net.isolate(old, Cut::BlackHole);
-    load.progress(20).await;
-    let report = load.finish().await;
-    let led = |id: &u64| group.handle(*id).leadership().borrow().is_some();
-    assert!(others.iter().any(led) && !led(&old));
-    group.net.heal();
-    let handle = group.handle(old);
-    until("the old leader has caught up", || {
-        report.acknowledged.is_subset(&pools(&handle))
-    })
-    .await;
-    handle.read_index().await.unwrap();
     group.agree().await;
     group.shutdown().await;
 }

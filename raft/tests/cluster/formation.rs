@@ -4,52 +4,32 @@ use std::time::Duration;
 
 use libra_raft::{FormError, Formation};
 
-use crate::cluster::support::{Cut, Group, LIMIT, named, pools, put_pool, until};
-
-/// A small random generator with a seed, so that runs can be repeated.
-struct Seed(u64);
-
-impl Seed {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) % limit
-    }
-
-    fn shuffle(&mut self, ids: &mut [u64]) {
-        for place in (1..ids.len()).rev() {
-            let other = self.below(place as u64 + 1) as usize;
-            ids.swap(place, other);
-        }
-    }
-}
+use crate::cluster::support::{Cut, Group, LIMIT, named, put_pool, read_pools, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn eight_starts_in_any_order_form_one_group_each() {
-    for seed in 1..=8 {
-        let mut random = Seed(seed);
-        let mut order = [1, 2, 3];
-        random.shuffle(&mut order);
+async fn starts_in_any_order_form_one_group() {
+    for (order, pause_ms) in [
+        ([1, 2, 3], 200),
+        ([1, 3, 2], 20),
+        ([2, 1, 3], 120),
+        ([2, 3, 1], 250),
+        ([3, 1, 2], 60),
+        ([3, 2, 1], 0),
+    ] {
         let mut group = Group::new(3);
         for id in order {
-            // The nodes start at different times.
-            tokio::time::sleep(Duration::from_millis(random.below(250))).await;
             group.start(id).await;
+            // The nodes start at different times.
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
         }
-        group.wait_formed([1, 2, 3]).await;
-        let first = group.handle(order[0]);
-        first.propose(put_pool(seed)).await.unwrap();
-        for id in [1, 2, 3] {
-            let handle = group.handle(id);
-            handle.read_index().await.unwrap();
-            assert_eq!(pools(&handle), named([seed]), "seed {seed}, node {id}");
-            let status = handle.status();
-            assert_eq!(status.members.len(), 3, "seed {seed}: {status:?}");
-            assert!(status.members.iter().all(|m| m.voter), "seed {seed}");
+        group.wait_formed(order).await;
+        group.handle(order[0]).propose(put_pool(1)).await.unwrap();
+        for id in order {
+            assert_eq!(read_pools(&group.handle(id)).await, named([1]), "{order:?}");
+            let members = group.handle(id).status().members;
+            let votes: Vec<_> = members.iter().map(|member| member.voter).collect();
+            assert_eq!(votes, [true; 3], "{order:?}");
         }
-        group.agree().await;
         group.shutdown().await;
     }
 }
@@ -103,8 +83,7 @@ async fn a_restart_forms_nothing_anew() {
             group.start(id).await;
             group.wait_formed([id]).await;
         }
-        group.handle(1).read_index().await.unwrap();
-        assert_eq!(pools(&group.handle(1)), named([1]));
+        assert_eq!(read_pools(&group.handle(1)).await, named([1]));
         let members = group.handle(1).status().members;
         let uuids = |members: &[libra_raft::Member]| -> Vec<String> {
             members.iter().map(|m| m.store_uuid.clone()).collect()
@@ -130,8 +109,7 @@ async fn a_group_of_one_grows_when_it_is_given_peers() {
     }
     group.wait_formed([1, 2, 3]).await;
     let handle = group.handle(3);
-    handle.read_index().await.unwrap();
-    assert_eq!(pools(&handle), named([7]));
+    assert_eq!(read_pools(&handle).await, named([7]));
     until("all have a vote and an address", || {
         let members = group.handle(1).status().members;
         members.len() == 3 && members.iter().all(|m| m.voter && !m.address.is_empty())

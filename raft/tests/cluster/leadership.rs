@@ -5,7 +5,7 @@ use std::time::Duration;
 use libra_proto::types::NodeId;
 use libra_raft::{Outcome, ProposeError};
 
-use crate::cluster::support::{Cut, Group, pools, put_pool, until};
+use crate::cluster::support::{Cut, Group, pools, put_pool, read_pools, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_is_lost_with_the_quorum() {
@@ -39,8 +39,7 @@ async fn leadership_is_lost_with_the_quorum() {
         })
         .await;
         group.net.heal();
-        handle.read_index().await.unwrap();
-        assert_eq!(pools(&handle).len(), 0);
+        assert_eq!(read_pools(&handle).await.len(), 0);
         group.shutdown().await;
     }
 }

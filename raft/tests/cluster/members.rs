@@ -5,7 +5,9 @@ use std::time::Duration;
 use libra_proto::types::NodeId;
 use libra_raft::{ChangeError, FormError, Formation, Role};
 
-use crate::cluster::support::{Group, LIMIT, Load, address, named, pools, put_pool, until};
+use crate::cluster::support::{
+    Group, LIMIT, Load, address, named, pools, put_pool, read_pools, until,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fourth_comes_and_the_first_goes_under_load() {
@@ -108,7 +110,6 @@ async fn a_leader_that_is_removed_hands_over() {
     group.start(first).await;
     group.wait_formed([first]).await;
     let handle = group.handle(first);
-    handle.read_index().await.unwrap();
-    assert_eq!(pools(&handle), named([1]));
+    assert_eq!(read_pools(&handle).await, named([1]));
     group.shutdown().await;
 }

@@ -20,7 +20,7 @@ async fn refused(node: &Node) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_cluster() {
+async fn refuses_a_node_of_another_cluster() {
     let mut group = Group::formed(3).await;
     let mut options = group.options(4);
     options.cluster_name = "other".to_owned();
@@ -46,7 +46,7 @@ async fn start_unserved(group: &Group, id: u64, own: &str) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_id_that_another_node_has() {
+async fn refuses_a_duplicate_node_id() {
     let group = Group::formed(3).await;
     let node = start_unserved(&group, 2, "node-8:1").await;
     // The node cannot be reached, so it is not refused yet.
@@ -73,7 +73,7 @@ async fn an_id_that_another_node_has() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_that_another_node_has() {
+async fn refuses_a_duplicate_address() {
     let group = Group::formed(3).await;
     let node = start_unserved(&group, 4, &address(2)).await;
     let reason = refused(&node).await;
@@ -84,7 +84,7 @@ async fn an_address_that_another_node_has() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_list_of_peers_without_the_node_itself() {
+async fn refuses_an_invalid_list_of_peers() {
     let mut group = Group::new(3);
     let mut options = group.options(4);
     options.peers = peers(1..=3);
@@ -118,7 +118,7 @@ async fn peers_that_are_configured_differently_form_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_that_are_not_for_the_node() {
+async fn refuses_misdirected_messages() {
     let group = Group::formed(3).await;
     let leader = group.leader().await;
     let status = group.handle(leader).status();

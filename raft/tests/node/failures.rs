@@ -87,22 +87,15 @@ async fn broken(mode: u8) -> (ProposeError, UnboundedReceiver<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_that_fails_ends_the_node() {
-    let (error, mut hook) = broken(FULL).await;
-    assert_eq!(error.outcome(), Outcome::Unknown);
-    assert!(hook.recv().await.unwrap().contains("raft has stopped"));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_sync_that_fails_ends_the_process_first() {
-    let (error, mut hook) = broken(BROKEN).await;
-    assert_eq!(error.outcome(), Outcome::Unknown);
-    assert_eq!(hook.recv().await.unwrap(), "cannot sync the registry's log");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_sync_that_panics_ends_the_process_too() {
-    let (error, mut hook) = broken(PANICS).await;
-    assert_eq!(error.outcome(), Outcome::Unknown);
-    assert_eq!(hook.recv().await.unwrap(), "panic in thread libra-flush");
+async fn a_failed_write_or_sync_is_fatal() {
+    for (mode, expected) in [
+        (FULL, "raft has stopped"),
+        (BROKEN, "cannot sync the registry's log"),
+        (PANICS, "panic in thread libra-flush"),
+    ] {
+        let (error, mut hook) = broken(mode).await;
+        assert_eq!(error.outcome(), Outcome::Unknown, "{expected}");
+        let message = hook.recv().await.unwrap();
+        assert!(message.contains(expected), "{message}");
+    }
 }

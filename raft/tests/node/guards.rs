@@ -44,7 +44,7 @@ fn copy_dir(from: &Path, to: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_clusters() {
+async fn refuses_the_directory_of_another_cluster() {
     let dir = used().await;
     let mut options = options(dir.path());
     options.cluster_name = "other".to_owned();
@@ -53,7 +53,7 @@ async fn another_clusters() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_nodes() {
+async fn refuses_the_directory_of_another_node() {
     let dir = used().await;
     let mut options = options(dir.path());
     options.node_id = NodeId(2);
@@ -86,7 +86,7 @@ async fn a_directory_of_a_newer_format_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_in_use() {
+async fn refuses_a_locked_directory() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path()).await;
     let pid = format!("process {}", std::process::id());
@@ -98,27 +98,21 @@ async fn one_in_use() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_whose_log_was_deleted() {
+async fn refuses_a_deleted_or_empty_log() {
     let dir = used().await;
     fs::remove_dir_all(dir.path().join("log")).unwrap();
     let words = ["empty", "node 1", "new learner"];
     let error = refused(options(dir.path()), &words).await;
     assert!(matches!(error, StartError::Emptied { .. }), "{error}");
     assert!(!dir.path().join("log").exists(), "a refusal makes nothing");
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn one_whose_log_was_replaced_by_an_empty_one() {
-    let dir = used().await;
-    let log = dir.path().join("log");
-    fs::remove_dir_all(&log).unwrap();
-    drop(sled::open(&log).unwrap());
+    drop(sled::open(dir.path().join("log")).unwrap());
     let error = refused(options(dir.path()), &["empty", "new learner"]).await;
     assert!(matches!(error, StartError::Emptied { .. }), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_whose_log_was_set_back() {
+async fn refuses_an_outdated_log() {
     let dir = used().await;
     let copy = tempfile::tempdir().unwrap();
     copy_dir(&dir.path().join("log"), copy.path());
@@ -133,7 +127,7 @@ async fn one_whose_log_was_set_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_lost_its_marker_or_has_a_damaged_one() {
+async fn refuses_a_damaged_or_missing_marker() {
     let dir = used().await;
     let marker = dir.path().join("marker");
     let mut bytes = fs::read(&marker).unwrap();
@@ -148,7 +142,7 @@ async fn one_that_lost_its_marker_or_has_a_damaged_one() {
 /// With a damaged file, sled returns an error, panics, or opens a shorter or empty log. Each case must be
 /// refused, or give the complete log.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_whose_database_is_damaged() {
+async fn a_damaged_log_never_loses_entries_silently() {
     let dir = used().await;
     let db = dir.path().join("log/db");
     let whole = fs::read(&db).unwrap();
@@ -191,7 +185,7 @@ async fn one_whose_database_is_damaged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn options_that_are_not_allowed() {
+async fn refuses_invalid_options() {
     let dir = tempfile::tempdir().unwrap();
     let mut options = options(dir.path());
     options.election_min = options.election_max;

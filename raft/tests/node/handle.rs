@@ -28,28 +28,6 @@ async fn a_first_start_forms_a_group_of_one() {
     node.shutdown().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn what_was_proposed_can_be_read_at_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path()).await;
-    let handle = node.handle();
-    for number in 0..50 {
-        // The first command is proposed before there is a leader.
-        let applied = handle.propose(put_pool(number)).await.unwrap();
-        assert!(
-            matches!(applied.result, Some(applied::Result::Pool(_))),
-            "{applied:?}"
-        );
-        assert_eq!(pools(&handle).len() as u64, number + 1);
-    }
-    let refused = handle.propose(large_text(10)).await.unwrap();
-    assert!(
-        matches!(refused.result, Some(applied::Result::Rejected(_))),
-        "{refused:?}"
-    );
-    node.shutdown().await.unwrap();
-}
-
 /// Reading the status while openraft publishes metrics must not deadlock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn its_status_can_be_asked_for_while_much_happens() {

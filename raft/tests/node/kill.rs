@@ -5,18 +5,15 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::{named, pool_name, pools, put_pool, start};
+use crate::support::{named, pool_name, pools, put_pool, read_pools, start};
 
 const DIR: &str = "LIBRA_TEST_KILL_DIR";
 const ROUNDS: usize = 5;
 const WRITERS: u64 = 8;
 
-/// The child process: proposes commands from several tasks without end, and prints the applied ones. Does
-/// nothing in a normal test run.
-#[tokio::test(flavor = "multi_thread")]
-async fn child() {
-    let Ok(dir) = std::env::var(DIR) else { return };
-    let node = start(Path::new(&dir)).await;
+/// The child process: proposes commands from several tasks without end, and prints the applied ones.
+async fn child(dir: &Path) {
+    let node = start(dir).await;
     let first = u64::try_from(pools(&node.handle()).len()).unwrap() * 1000;
     let writers = (0..WRITERS).map(|writer| {
         let handle = node.handle();
@@ -37,7 +34,7 @@ fn run_and_kill(dir: &Path, enough: usize) -> Vec<u64> {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args([
             "--exact",
-            "node::kill::child",
+            "node::kill::nothing_acknowledged_is_lost",
             "--nocapture",
             "--test-threads=1",
         ])
@@ -71,6 +68,10 @@ fn run_and_kill(dir: &Path, enough: usize) -> Vec<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_acknowledged_is_lost() {
+    // The test starts itself as its child process.
+    if let Ok(dir) = std::env::var(DIR) {
+        return child(Path::new(&dir)).await;
+    }
     let dir = tempfile::tempdir().unwrap();
     let mut acknowledged = Vec::new();
     for round in 0..ROUNDS {
@@ -81,8 +82,7 @@ async fn nothing_acknowledged_is_lost() {
             .unwrap();
         acknowledged.extend(printed);
         let node = start(dir.path()).await;
-        node.handle().read_index().await.unwrap();
-        let kept = pools(&node.handle());
+        let kept = read_pools(&node.handle()).await;
         for number in &acknowledged {
             assert!(
                 kept.contains(&pool_name(*number)),

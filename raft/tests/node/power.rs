@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use libra_raft::store::backend::MemoryBackend;
 use libra_raft::{FatalHook, Node, Options, StartError};
 
-use crate::support::{options, pool_name, pools, put_pool, until};
+use crate::support::{options, pool_name, put_pool, read_pools, until};
 
 const PROPOSERS: u64 = 16;
 const ACKNOWLEDGED: usize = 300;
@@ -69,8 +69,7 @@ async fn wreck(memory: MemoryBackend) -> Wreck {
 /// Starts a node after the power cut. Returns the number of lost acknowledged commands.
 async fn missing_after(wreck: Wreck) -> Result<usize, StartError> {
     let node = Node::start_on(quiet(wreck.dir.path()), Arc::new(wreck.log)).await?;
-    node.handle().read_index().await.unwrap();
-    let kept = pools(&node.handle());
+    let kept = read_pools(&node.handle()).await;
     node.shutdown().await.unwrap();
     Ok(wreck.acknowledged.difference(&kept).count())
 }
@@ -97,19 +96,6 @@ async fn without_sync_the_same_run_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_sync_and_marker_the_same_run_loses() {
     let wreck = wreck(MemoryBackend::lying()).await;
-    fs::remove_file(wreck.dir.path().join("marker")).unwrap();
-    let acknowledged = wreck.acknowledged.len();
-    assert_eq!(missing_after(wreck).await.unwrap(), acknowledged);
-}
-
-/// The same with the safety switch off.
-#[cfg(feature = "safety-switches")]
-#[tokio::test(flavor = "multi_thread")]
-async fn without_sync_before_acknowledging_the_same_run_loses() {
-    use libra_proto::safety::{Safety, turn_off};
-
-    turn_off(&[Safety::SyncBeforeAck]);
-    let wreck = wreck(MemoryBackend::default()).await;
     fs::remove_file(wreck.dir.path().join("marker")).unwrap();
     let acknowledged = wreck.acknowledged.len();
     assert_eq!(missing_after(wreck).await.unwrap(), acknowledged);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use libra_raft::{Node, Role, SnapshotPolicy, StartError};
 
-use crate::support::{LIMIT, large_text, named, options, pools, propose_all, start, until};
+use crate::support::{LIMIT, large_text, named, options, propose_all, read_pools, start, until};
 
 fn snapshots(dir: &Path) -> Vec<PathBuf> {
     let mut files: Vec<_> = fs::read_dir(dir.join("snapshots"))
@@ -53,8 +53,7 @@ async fn everything_is_there_again() {
 
     let node = start(dir.path()).await;
     let handle = node.handle();
-    handle.read_index().await.unwrap();
-    assert_eq!(pools(&handle), named(0..20));
+    assert_eq!(read_pools(&handle).await, named(0..20));
     let after = handle.status();
     assert_eq!(after.role, Role::Leader);
     assert_eq!(after.store_uuid, before.store_uuid);
@@ -70,8 +69,7 @@ async fn a_node_dropped_without_shutdown_loses_nothing() {
     for round in 0..3 {
         let node = start(dir.path()).await;
         let handle = node.handle();
-        handle.read_index().await.unwrap();
-        assert_eq!(pools(&handle), named(0..round * 5));
+        assert_eq!(read_pools(&handle).await, named(0..round * 5));
         propose_all(&handle, round * 5..round * 5 + 5).await;
         drop((node, handle));
         // The directory is unlocked once Raft has stopped.
@@ -90,8 +88,7 @@ async fn snapshot_and_tail_make_the_registry() {
     assert_eq!(snapshots(dir.path()).len(), 2);
     let node = start_snapshotting(dir.path()).await.unwrap();
     let handle = node.handle();
-    handle.read_index().await.unwrap();
-    assert_eq!(pools(&handle), named(0..count));
+    assert_eq!(read_pools(&handle).await, named(0..count));
     let status = handle.status();
     assert!(
         status.purged_index > 0 && status.snapshot_index > status.purged_index,
@@ -111,8 +108,7 @@ async fn a_damaged_newest_snapshot_is_made_up_for() {
     fs::write(&newest, bytes).unwrap();
 
     let node = start(dir.path()).await;
-    node.handle().read_index().await.unwrap();
-    assert_eq!(pools(&node.handle()), named(0..count));
+    assert_eq!(read_pools(&node.handle()).await, named(0..count));
     node.shutdown().await.unwrap();
 }
 

@@ -65,6 +65,12 @@ pub(crate) fn pools(handle: &Handle) -> BTreeSet<String> {
     handle.view(|registry| registry.pools().map(|pool| pool.name.clone()).collect())
 }
 
+/// The pools by a linearizable read.
+pub(crate) async fn read_pools(handle: &Handle) -> BTreeSet<String> {
+    handle.read_index().await.unwrap();
+    pools(handle)
+}
+
 pub(crate) fn named(numbers: impl IntoIterator<Item = u64>) -> BTreeSet<String> {
     numbers.into_iter().map(pool_name).collect()
 }

@@ -1,11 +1,11 @@
 //! A group of nodes that can be started, killed and wiped.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use libra_proto::types::NodeId;
-use libra_raft::{DiskPolicy, Formation, Handle, Node, Options, StartError};
+use libra_raft::{Formation, Handle, Node, Options, StartError};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -76,7 +76,7 @@ impl Group {
 
     /// The options of a node of this group.
     pub(crate) fn options(&self, id: u64) -> Options {
-        let mut options = options(id, self.dir(id));
+        let mut options = options(id, &self.dir(id));
         options.peers = peers(1..=self.size.max(id));
         (self.adjust)(&mut options);
         options
@@ -217,14 +217,10 @@ pub(crate) async fn run(net: &Arc<Net>, options: Options) -> Result<Running, Sta
 }
 
 /// Options of a node, without a check of the free space, and with long timeouts for a busy machine.
-pub(crate) fn options(id: u64, dir: PathBuf) -> Options {
-    let mut options = Options::new("test", NodeId(id), dir);
-    options.disk = DiskPolicy {
-        min_free_bytes: 0,
-        reserve_bytes: 0,
-    };
+pub(crate) fn options(id: u64, dir: &Path) -> Options {
+    let mut options = crate::support::options(dir);
+    options.node_id = NodeId(id);
     options.election_min = std::time::Duration::from_millis(500);
     options.election_max = std::time::Duration::from_millis(1000);
-    options.propose_timeout = LIMIT;
     options
 }

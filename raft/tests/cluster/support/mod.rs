@@ -8,4 +8,6 @@ pub(crate) use group::{Group, address, peers, run};
 pub(crate) use load::Load;
 pub(crate) use net::Cut;
 
-pub(crate) use crate::support::{LIMIT, large_text, named, pool_name, pools, put_pool, until};
+pub(crate) use crate::support::{
+    LIMIT, large_text, named, pool_name, pools, propose_all, put_pool, read_pools, until,
+};
