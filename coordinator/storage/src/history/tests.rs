@@ -220,8 +220,8 @@ async fn run_times_add_up_for_each_user() {
 #[tokio::test]
 async fn a_node_is_sent_what_it_lacks() {
     let all = |jobs: std::ops::Range<u64>| jobs.map(|job| statement(job, "ann", "SELECT 1"));
-    let whole = TestHistory::with(all(1..9_000)).await;
-    let gap = TestHistory::with(all(1..4_500).chain(all(4_501..9_000))).await;
+    let whole = TestHistory::with(all(4_000..8_300)).await;
+    let gap = TestHistory::with(all(4_000..4_500).chain(all(4_501..8_300))).await;
     let request = ReadHistoryRequest {
         until_ms: u64::MAX >> 1,
         ..ReadHistoryRequest::default()

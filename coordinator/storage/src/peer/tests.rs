@@ -12,7 +12,7 @@ use libra_proto::types::{Epoch, JobId, NodeId};
 use super::{Contacts, relay};
 use crate::live::LiveStatus;
 use crate::testing::nodes::{TestNode, nodes, until};
-use crate::testing::{EPOCH, JOB, UNLIMITED, batch, columns, schema, stored};
+use crate::testing::{EPOCH, JOB, arrow, batch, columns, schema, stored};
 use crate::{LineFormat, ReadError, RenderOptions, ResultReader};
 
 const BATCHES: u64 = 30;
@@ -39,11 +39,6 @@ async fn on_each(nodes: &[&TestNode], batches: u64, rows: u64) -> ResultManifest
     }
     manifest.holders = nodes.iter().map(|node| holder(node)).collect();
     manifest
-}
-
-async fn arrow(reader: &ResultReader) -> Bytes {
-    let chunks: Vec<Bytes> = reader.arrow_stream().try_collect().await.unwrap();
-    chunks.concat().into()
 }
 
 /// Reads a result in every format.
@@ -79,7 +74,7 @@ fn file(node: &TestNode) -> std::path::PathBuf {
 #[tokio::test]
 async fn what_is_read_on_another_node_is_the_same() {
     for (batches, rows) in [(1, 3), (BATCHES, ROWS)] {
-        let (_, nodes) = nodes(2, UNLIMITED).await;
+        let (_, nodes) = nodes(2).await;
         let manifest = on_each(&[&nodes[0]], batches, rows).await;
         let here = nodes[0].store.reader(JOB, &manifest).await.unwrap();
         let here = everything(&here).await;
@@ -101,7 +96,7 @@ async fn what_is_read_on_another_node_is_the_same() {
 
 #[tokio::test]
 async fn another_holder_goes_on_when_one_dies_in_the_middle() {
-    let (_, nodes) = nodes(3, UNLIMITED).await;
+    let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
     let here = nodes[1].store.reader(JOB, &manifest).await.unwrap();
     let reader = nodes[2].store.reader(JOB, &manifest).await.unwrap();
@@ -128,7 +123,7 @@ async fn another_holder_goes_on_when_one_dies_in_the_middle() {
 #[tokio::test]
 async fn a_holder_that_is_down_is_not_asked_before_the_others() {
     for (batches, rows) in [(1, 3), (BATCHES, ROWS)] {
-        let (directory, nodes) = nodes(3, UNLIMITED).await;
+        let (directory, nodes) = nodes(3).await;
         let manifest = on_each(&[&nodes[0], &nodes[1]], batches, rows).await;
         nodes[0].link.freeze(true);
         directory.set_down(1);
@@ -148,7 +143,7 @@ async fn a_holder_that_is_down_is_not_asked_before_the_others() {
 
 #[tokio::test]
 async fn a_damaged_copy_is_refused_and_the_whole_one_read() {
-    let (_, nodes) = nodes(3, UNLIMITED).await;
+    let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
     let here = nodes[1].store.reader(JOB, &manifest).await.unwrap();
     let expected = arrow(&here).await;
@@ -161,7 +156,7 @@ async fn a_damaged_copy_is_refused_and_the_whole_one_read() {
     assert!(arrow(&reader).await == expected);
     assert!(nodes[1].link.sent() > 100_000, "it turned away");
     // A holder that has not read its damaged file yet detects the damage itself.
-    let (_, others) = self::nodes(3, UNLIMITED).await;
+    let (_, others) = self::nodes(3).await;
     let mut manifest = on_each(&[&others[1]], BATCHES, ROWS).await;
     manifest.holders.insert(0, holder(&others[0]));
     fs::write(file(&others[0]), &damaged).unwrap();
@@ -174,8 +169,8 @@ async fn a_damaged_copy_is_refused_and_the_whole_one_read() {
 }
 
 #[tokio::test]
-async fn what_nobody_gives_is_said_in_time() {
-    let (directory, nodes) = nodes(3, UNLIMITED).await;
+async fn reports_an_unavailable_result_in_time() {
+    let (directory, nodes) = nodes(3).await;
     let mut manifest = on_each(&[&nodes[0]], 1, 3).await;
     let asked = Instant::now();
     manifest.holders = vec![holder(&nodes[1])];
@@ -210,7 +205,7 @@ async fn what_nobody_gives_is_said_in_time() {
 
 #[tokio::test]
 async fn a_slow_reader_holds_the_other_side_back() {
-    let (_, nodes) = nodes(2, UNLIMITED).await;
+    let (_, nodes) = nodes(2).await;
     let manifest = on_each(&[&nodes[0]], 120, ROWS).await;
     assert!(manifest.file_length > 8 << 20);
     let reader = nodes[1].store.reader(JOB, &manifest).await.unwrap();
@@ -237,7 +232,7 @@ async fn a_slow_reader_holds_the_other_side_back() {
 
 #[tokio::test]
 async fn a_call_for_another_cluster_or_node_is_refused() {
-    let (directory, nodes) = nodes(2, UNLIMITED).await;
+    let (directory, nodes) = nodes(2).await;
     let manifest = on_each(&[&nodes[0]], 1, 3).await;
     let mut known = super::PeerDirectory::node(&directory, NodeId(1)).unwrap();
     known.node_id = NodeId(5);
@@ -257,7 +252,7 @@ async fn a_call_for_another_cluster_or_node_is_refused() {
 
 #[tokio::test]
 async fn a_file_that_goes_on_is_not_given_out_as_sealed() {
-    let (_, nodes) = nodes(2, UNLIMITED).await;
+    let (_, nodes) = nodes(2).await;
     let mut manifest = on_each(&[&nodes[0]], 1, 3).await;
     let mut writer = nodes[0].store.writer(JobId(8), Epoch(1)).await.unwrap();
     writer.append("r0", schema(columns())).await.unwrap();
@@ -272,8 +267,8 @@ async fn a_file_that_goes_on_is_not_given_out_as_sealed() {
 }
 
 #[tokio::test]
-async fn live_signs_are_shown_on_every_node() {
-    let (directory, nodes) = nodes(3, UNLIMITED).await;
+async fn relays_progress_to_every_node() {
+    let (directory, nodes) = nodes(3).await;
     let job = JobId(4);
     let [one, two, three] = nodes.as_slice() else {
         panic!("three nodes");

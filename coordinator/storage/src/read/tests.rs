@@ -21,8 +21,8 @@ use libra_proto::spark::data_type::{self, Kind};
 use super::*;
 use crate::ipc;
 use crate::testing::{
-    EPOCH, JOB, UNLIMITED, batch, columns, field, in_pieces, name, schema, spark, store, stored,
-    stream, string, structure,
+    EPOCH, JOB, UNLIMITED, arrow, batch, columns, field, in_pieces, name, schema, spark, store,
+    stored, stream, string, structure, temporary_store,
 };
 use crate::{Limits, RenderOptions, ResultStore};
 
@@ -55,11 +55,6 @@ fn expected_rows(from: u64, to: u64) -> String {
     format!("[{}]", rows.collect::<Vec<_>>().join(","))
 }
 
-async fn arrow(reader: &ResultReader) -> Bytes {
-    let chunks: Vec<Bytes> = reader.arrow_stream().try_collect().await.unwrap();
-    chunks.concat().into()
-}
-
 async fn csv(reader: &ResultReader, offset: u64, limit: Option<u64>) -> String {
     let stream = reader.lines(LineFormat::Csv, offset, limit);
     let chunks: Vec<Bytes> = stream.try_collect().await.unwrap();
@@ -78,8 +73,7 @@ fn ids(stream: &Bytes) -> Vec<i64> {
 
 #[tokio::test]
 async fn any_page_of_any_size() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let reader = reader_of(&store, parts()).await;
     assert_eq!((reader.row_count(), reader.is_truncated()), (TOTAL, false));
     for offset in 0..TOTAL + 2 {
@@ -97,8 +91,7 @@ async fn any_page_of_any_size() {
 
 #[tokio::test]
 async fn csv_reads_back_and_tells_null_from_empty() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let reader = reader_of(&store, parts()).await;
     let whole = csv(&reader, 0, None).await;
     let begin = "id,name\r\n0,\r\n1,\"row, \"\"1\"\"\"\r\n2,\"row, \"\"2\"\"\"\r\n3,\r\n";
@@ -243,9 +236,8 @@ async fn a_column_of_as_many_levels_as_are_allowed_reads_in_every_form() {
 }
 
 #[tokio::test]
-async fn what_nobody_could_read_is_not_stored() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+async fn refuses_to_store_an_unreadable_batch() {
+    let (_dir, store) = temporary_store().await;
     let ints: ArrayRef = Arc::new(Int32Array::from(vec![1]));
     let two_columns = stream(vec![("a", Arc::clone(&ints)), ("b", ints)], None);
     for (data, said) in [
@@ -272,8 +264,7 @@ async fn what_nobody_could_read_is_not_stored() {
 
 #[tokio::test]
 async fn a_long_csv_comes_in_chunks() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let long = vec![schema(columns()), batch(0, 20_000, None)];
     let reader = reader_of(&store, long).await;
     let chunks: Vec<Bytes> = reader
@@ -289,8 +280,7 @@ async fn a_long_csv_comes_in_chunks() {
 
 #[tokio::test]
 async fn arrow_is_one_stream_of_sparks_own_messages() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let reader = reader_of(&store, parts()).await;
     let whole = arrow(&reader).await;
     assert_eq!(ids(&whole), (0..11).collect::<Vec<_>>());
@@ -317,8 +307,7 @@ async fn arrow_is_one_stream_of_sparks_own_messages() {
 
 #[tokio::test]
 async fn small_batches_are_downloaded_many_at_once_and_not_all() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let batches = (0..100).map(|n| batch(n * 1000, 1000, None));
     let parts = [schema(columns())].into_iter().chain(batches).collect();
     let reader = reader_of(&store, parts).await;
@@ -338,8 +327,7 @@ async fn small_batches_are_downloaded_many_at_once_and_not_all() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_that_take_nothing_keep_nobody_from_reading() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let batches = (0..4).map(|n| batch(n * 30_000, 30_000, None));
     let parts = [schema(columns())].into_iter().chain(batches).collect();
     let reader = reader_of(&store, parts).await;
@@ -376,8 +364,7 @@ async fn a_result_cut_inside_a_batch_ends_exactly_there() {
 
 #[tokio::test]
 async fn without_a_batch_the_schema_is_made_from_sparks() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let mut fields = columns();
     let repeated = vec![
         field("a", string()),
@@ -415,8 +402,7 @@ async fn without_a_batch_the_schema_is_made_from_sparks() {
 
 #[tokio::test]
 async fn statements_without_columns() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let empty = ResultPart::Batch {
         rows: 0,
         start_offset: Some(0),
@@ -441,8 +427,7 @@ async fn statements_without_columns() {
 
 #[tokio::test]
 async fn strings_of_any_bytes_do_not_spoil_their_batch() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let values: ArrayRef = Arc::new(BinaryArray::from(vec![b"\xffA".as_slice(), b"ok"]));
     // Binary data with a string type in the schema, as Spark sends it for `cast(X'ff41' as string)`.
     let data = stream(vec![("s", values)], None);
@@ -465,9 +450,8 @@ async fn strings_of_any_bytes_do_not_spoil_their_batch() {
 }
 
 #[tokio::test]
-async fn what_does_not_fit_is_said() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+async fn reports_a_wrong_row_count() {
+    let (_dir, store) = temporary_store().await;
     let ints: ArrayRef = Arc::new(Int32Array::from(vec![1]));
     let part = |rows, columns| ResultPart::Batch {
         rows,
@@ -492,8 +476,7 @@ async fn what_does_not_fit_is_said() {
 
 #[tokio::test]
 async fn a_change_of_schema_inside_a_result_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let other: ArrayRef = Arc::new(Int64Array::from(vec![1]));
     let part = ResultPart::Batch {
         rows: 1,
@@ -507,8 +490,7 @@ async fn a_change_of_schema_inside_a_result_is_refused() {
 
 #[tokio::test]
 async fn a_reader_that_has_begun_outlives_removal() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let reader = reader_of(&store, parts()).await;
     assert_eq!(store.remove(JOB).await.unwrap(), 1);
     assert_eq!(ids(&arrow(&reader).await).len(), 11);
@@ -529,8 +511,7 @@ fn streams_cut_anywhere_are_refused_or_shorter_but_never_panic() {
 
 #[tokio::test]
 async fn a_growing_download_joins_pieces_that_arrive_one_by_one() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     writer.append("schema", schema(columns())).await.unwrap();
     let mut download =

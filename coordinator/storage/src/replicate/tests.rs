@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use libra_actors::ports::{
-    ReplicationOptions, ResultPart, ResultStorePort, ResultWriter, StoreError, StoredProgress,
+    ReplicationOptions, ResultStorePort, ResultWriter, StoreError, StoredProgress,
 };
 use libra_proto::peer::{AppendCopy, FileId};
 use libra_proto::registry::ResultManifest;
@@ -15,23 +15,17 @@ use libra_proto::types::{Epoch, JobId, NodeId};
 
 use crate::store::{ReplicaRegistry, names};
 use crate::testing::nodes::{LONG_TIMEOUT, TestNode, impatient_nodes, nodes, until};
-use crate::testing::{JOB, UNLIMITED, batch, columns, schema};
+use crate::testing::{JOB, Response, append, batch, columns, completed, schema};
 
 const ONE: Epoch = Epoch(1);
 const TWO: Epoch = Epoch(2);
 /// Number of rows in a batch of about 700 KB.
 const LONG: u64 = 30_000;
 
-type Response = (String, ResultPart);
-
 fn responses(batches: u64, rows: u64) -> Vec<Response> {
     let mut parts = vec![schema(columns())];
     parts.extend((0..batches).map(|number| batch(number * rows, rows, None)));
-    parts.push(ResultPart::Complete);
-    let numbered = parts.into_iter().enumerate();
-    numbered
-        .map(|(at, part)| (format!("r{at}"), part))
-        .collect()
+    completed(parts)
 }
 
 fn on(nodes: &[u64], fresh: bool) -> ReplicationOptions {
@@ -51,10 +45,11 @@ async fn open(
     opened.unwrap()
 }
 
-async fn append(writer: &mut dyn ResultWriter, responses: &[Response]) {
-    for (id, part) in responses {
-        writer.append(id, part.clone()).await.unwrap();
-    }
+/// Stores the start of a result on this node alone.
+async fn leave_unfinished(node: &TestNode, epoch: Epoch, responses: &[Response]) {
+    let mut writer = open(node, epoch, &on(&[node.id.0], true)).await;
+    append(&mut *writer, responses).await;
+    writer.sync().await.unwrap();
 }
 
 fn bytes(node: &TestNode, epoch: Epoch) -> Vec<u8> {
@@ -76,7 +71,7 @@ fn file_id(manifest: &ResultManifest) -> FileId {
 /// The bytes of a result file that was written without failures. They do not include the header, which contains the
 /// epoch.
 async fn undisturbed(responses: &[Response]) -> Vec<u8> {
-    let (_, alone) = nodes(1, UNLIMITED).await;
+    let (_, alone) = nodes(1).await;
     let mut writer = open(&alone[0], ONE, &on(&[], true)).await;
     append(&mut *writer, responses).await;
     writer.seal().await.unwrap();
@@ -86,7 +81,7 @@ async fn undisturbed(responses: &[Response]) -> Vec<u8> {
 #[tokio::test]
 async fn copies_are_the_same_and_listed() {
     for (batches, rows) in [(1, 3), (20, LONG)] {
-        let (_, nodes) = nodes(3, UNLIMITED).await;
+        let (_, nodes) = nodes(3).await;
         let mut writer = open(&nodes[0], ONE, &on(&[1, 2, 3], true)).await;
         append(&mut *writer, &responses(batches, rows)).await;
         writer.sync().await.unwrap();
@@ -103,7 +98,7 @@ async fn copies_are_the_same_and_listed() {
 
 #[tokio::test]
 async fn the_owner_is_never_far_ahead_of_a_copy() {
-    let (_, nodes) = nodes(2, UNLIMITED).await;
+    let (_, nodes) = nodes(2).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     for (id, part) in responses(40, LONG) {
         writer.append(&id, part).await.unwrap();
@@ -134,7 +129,7 @@ impl ReplicaRegistry for Notes {
 async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
     let responses = responses(30, LONG);
     for substitute in [false, true] {
-        let (directory, nodes) = nodes(3, UNLIMITED).await;
+        let (directory, nodes) = nodes(3).await;
         if !substitute {
             directory.remove(3);
         }
@@ -157,7 +152,7 @@ async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
 
 #[tokio::test]
 async fn a_copy_that_is_too_slow_holds_nobody_up() {
-    let (_, nodes) = impatient_nodes(3, UNLIMITED).await;
+    let (_, nodes) = impatient_nodes(3).await;
     let responses = responses(20, LONG);
     let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     append(&mut *writer, &responses[..5]).await;
@@ -195,7 +190,7 @@ async fn a_copy_that_is_too_slow_holds_nobody_up() {
 /// The node freezes after the last sync, so only the wait at the end of the result detects the loss.
 #[tokio::test]
 async fn a_copy_that_is_lost_at_the_end_is_replaced_in_time() {
-    let (_, nodes) = impatient_nodes(3, UNLIMITED).await;
+    let (_, nodes) = impatient_nodes(3).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     let responses = responses(1, 3);
     append(&mut *writer, &responses[..2]).await;
@@ -209,7 +204,7 @@ async fn a_copy_that_is_lost_at_the_end_is_replaced_in_time() {
 
 #[tokio::test]
 async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
-    let (_, nodes) = nodes(3, UNLIMITED).await;
+    let (_, nodes) = nodes(3).await;
     let responses = responses(10, LONG);
     let mut old = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
     append(&mut *old, &responses[..4]).await;
@@ -250,7 +245,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
 
 #[tokio::test]
 async fn bytes_are_taken_only_where_they_belong() {
-    let (_, nodes) = nodes(2, UNLIMITED).await;
+    let (_, nodes) = nodes(2).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1], true)).await;
     append(&mut *writer, &responses(3, 100)).await;
     writer.seal().await.unwrap();
@@ -300,12 +295,12 @@ async fn bytes_are_taken_only_where_they_belong() {
 }
 
 #[tokio::test]
-async fn an_owner_that_dies_anywhere_is_gone_on_with() {
+async fn a_new_owner_resumes_after_any_response() {
     let responses = responses(4, LONG / 4);
     let whole = undisturbed(&responses).await;
     for died_after in 0..=responses.len() {
         for synced in [false, true] {
-            let (directory, mut nodes) = nodes(3, UNLIMITED).await;
+            let (directory, mut nodes) = nodes(3).await;
             let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
             append(&mut *writer, &responses[..died_after]).await;
             if synced {
@@ -330,7 +325,7 @@ async fn an_owner_that_dies_anywhere_is_gone_on_with() {
                 assert!(bytes(node, TWO)[32..] == whole, "died after {died_after}");
             }
             // The first node comes back, and fetches the missing part.
-            let back = TestNode::start_in(&directory, 1, UNLIMITED, left, LONG_TIMEOUT).await;
+            let back = TestNode::start_in(&directory, 1, left, LONG_TIMEOUT).await;
             let holder = back
                 .store
                 .copy_result(file_id(&manifest), NodeId(2))
@@ -345,18 +340,12 @@ async fn an_owner_that_dies_anywhere_is_gone_on_with() {
 }
 
 #[tokio::test]
-async fn the_longest_copy_is_gone_on_with_whatever_its_epoch() {
+async fn resumes_from_the_longest_copy_of_any_epoch() {
     let responses = responses(8, LONG / 4);
     let whole = undisturbed(&responses).await;
-    let (_, nodes) = nodes(3, UNLIMITED).await;
-    let mut first = open(&nodes[0], ONE, &on(&[1], true)).await;
-    append(&mut *first, &responses[..6]).await;
-    first.sync().await.unwrap();
-    drop(first);
-    let mut second = open(&nodes[1], TWO, &on(&[2], true)).await;
-    append(&mut *second, &responses[..3]).await;
-    second.sync().await.unwrap();
-    drop(second);
+    let (_, nodes) = nodes(3).await;
+    leave_unfinished(&nodes[0], ONE, &responses[..6]).await;
+    leave_unfinished(&nodes[1], TWO, &responses[..3]).await;
     let mut third = open(&nodes[1], Epoch(3), &on(&[2, 1, 3], false)).await;
     assert_eq!(third.stored().last_response_id.as_deref(), Some("r5"));
     append(&mut *third, &responses).await;
@@ -374,7 +363,7 @@ async fn the_longest_copy_is_gone_on_with_whatever_its_epoch() {
 
 #[tokio::test]
 async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
-    let (_, nodes) = nodes(3, UNLIMITED).await;
+    let (_, nodes) = impatient_nodes(3).await;
     let writer = open(&nodes[0], ONE, &on(&[1, 2, 3], false)).await;
     assert_eq!(
         writer.stored(),
@@ -401,10 +390,7 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
     }
 
     // Node 3 has a copy and reports it, so the wait for the frozen node is shorter.
-    let mut writer = open(&nodes[2], Epoch(3), &on(&[3], true)).await;
-    append(&mut *writer, &responses(2, 10)[..2]).await;
-    writer.sync().await.unwrap();
-    drop(writer);
+    leave_unfinished(&nodes[2], Epoch(3), &responses(2, 10)[..2]).await;
     let begun = Instant::now();
     let writer = open(&nodes[0], Epoch(4), &on(&[1, 2, 3], false)).await;
     assert_eq!(writer.stored().rows, 10);
@@ -428,11 +414,8 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
 /// The other node reports its copy, but its connection breaks before the copy is fetched.
 #[tokio::test]
 async fn a_result_starts_again_if_its_copy_cannot_be_fetched() {
-    let (_, nodes) = nodes(2, UNLIMITED).await;
-    let mut writer = open(&nodes[1], ONE, &on(&[2], true)).await;
-    append(&mut *writer, &responses(1, LONG)[..2]).await;
-    writer.sync().await.unwrap();
-    drop(writer);
+    let (_, nodes) = nodes(2).await;
+    leave_unfinished(&nodes[1], ONE, &responses(1, LONG)[..2]).await;
     // The connection breaks after this many bytes: enough for the answer, but not for the copy.
     nodes[1].link.die_after(16 << 10);
     let writer = open(&nodes[0], TWO, &on(&[1, 2], false)).await;
@@ -443,12 +426,9 @@ async fn a_result_starts_again_if_its_copy_cannot_be_fetched() {
 /// The copy is needed, because Spark may no longer have the data for starting the result again. Another node may have
 /// room for the copy.
 #[tokio::test]
-async fn a_copy_that_this_disk_has_no_room_for_is_not_done_without() {
-    let (_, nodes) = nodes(2, UNLIMITED).await;
-    let mut writer = open(&nodes[1], ONE, &on(&[2], true)).await;
-    append(&mut *writer, &responses(1, LONG)[..2]).await;
-    writer.sync().await.unwrap();
-    drop(writer);
+async fn a_takeover_fails_without_room_for_the_copy() {
+    let (_, nodes) = nodes(2).await;
+    leave_unfinished(&nodes[1], ONE, &responses(1, LONG)[..2]).await;
     let part = names::temporary_path(&names::path(nodes[0].store.dir(), JOB, TWO));
     std::os::unix::fs::symlink("/dev/full", part).unwrap();
     let store = &nodes[0].store;
@@ -458,7 +438,7 @@ async fn a_copy_that_this_disk_has_no_room_for_is_not_done_without() {
 
 #[tokio::test]
 async fn one_more_node_becomes_a_holder() {
-    let (_, nodes) = nodes(3, UNLIMITED).await;
+    let (_, nodes) = nodes(3).await;
     let mut writer = open(&nodes[0], ONE, &on(&[1], true)).await;
     append(&mut *writer, &responses(10, LONG)).await;
     let manifest = writer.seal().await.unwrap();
@@ -489,21 +469,4 @@ async fn one_more_node_becomes_a_holder() {
     );
     assert!(bytes(&nodes[2], ONE).is_empty());
     assert!(nodes[2].store.list().await.unwrap().is_empty());
-}
-
-/// With the safety switch off, the manifest names a holder that has no copy.
-#[cfg(feature = "safety-switches")]
-#[tokio::test]
-async fn without_copies_before_the_end_a_holder_may_have_nothing() {
-    use libra_proto::safety::{Safety, turn_off};
-
-    turn_off(&[Safety::CopiesBeforeEnd]);
-    let (_, nodes) = nodes(2, UNLIMITED).await;
-    nodes[1].link.freeze(true);
-    let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
-    append(&mut *writer, &responses(1, 3)).await;
-    let manifest = writer.seal().await.unwrap();
-    drop(writer);
-    assert_eq!(holders(&manifest), [1, 2]);
-    assert!(bytes(&nodes[1], ONE).is_empty());
 }

@@ -11,14 +11,15 @@ use arrow_ipc::CompressionType;
 use arrow_ipc::writer::{IpcWriteOptions, StreamWriter};
 use arrow_schema::{Field, Schema};
 use bytes::Bytes;
-use libra_actors::ports::{ResultPart, ResultStorePort};
+use futures::TryStreamExt;
+use libra_actors::ports::{ResultPart, ResultStorePort, ResultWriter};
 use libra_proto::registry::ResultManifest;
 use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::{self, Kind, StructField};
 use libra_proto::types::{Epoch, JobId, NodeId};
 use prost::Message;
 
-use super::{Limits, ResultStore, StoreOptions};
+use super::{Limits, ResultReader, ResultStore, StoreOptions};
 
 pub(crate) const JOB: JobId = JobId(7);
 pub(crate) const EPOCH: Epoch = Epoch(3);
@@ -149,4 +150,32 @@ pub(crate) async fn stored(store: &ResultStore, parts: Vec<ResultPart>) -> Resul
     }
     writer.append("end", ResultPart::Complete).await.unwrap();
     writer.seal().await.unwrap()
+}
+
+/// A store without limits. Its files live as long as the folder.
+pub(crate) async fn temporary_store() -> (tempfile::TempDir, ResultStore) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = store(dir.path(), UNLIMITED).await;
+    (dir, store)
+}
+
+/// A part of a result, with its response id.
+pub(crate) type Response = (String, ResultPart);
+
+/// These parts and the end, with the ids `r0`, `r1`, …
+pub(crate) fn completed(parts: impl IntoIterator<Item = ResultPart>) -> Vec<Response> {
+    let parts = parts.into_iter().chain([ResultPart::Complete]);
+    (0..).map(|at| format!("r{at}")).zip(parts).collect()
+}
+
+pub(crate) async fn append(writer: &mut dyn ResultWriter, responses: &[Response]) {
+    for (id, part) in responses {
+        writer.append(id, part.clone()).await.unwrap();
+    }
+}
+
+/// The whole result as an Arrow stream.
+pub(crate) async fn arrow(reader: &ResultReader) -> Bytes {
+    let chunks: Vec<Bytes> = reader.arrow_stream().try_collect().await.unwrap();
+    chunks.concat().into()
 }

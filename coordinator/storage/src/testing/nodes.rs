@@ -19,7 +19,7 @@ use tonic::transport::Server;
 use crate::history::History;
 use crate::live::LiveStatuses;
 use crate::peer::{PeerDirectory, PeerIdentity, PeerNode, PeerOptions, Peers, configure_server};
-use crate::{Limits, PeerService, ResultStore, StoreOptions};
+use crate::{PeerService, ResultStore, StoreOptions};
 
 /// Waits until a condition is true. Panics after 10 seconds.
 pub(crate) async fn until(what: &str, check: impl Fn() -> bool) {
@@ -79,16 +79,10 @@ pub(crate) struct TestNode {
 }
 
 impl TestNode {
-    pub(crate) async fn start(directory: &Directory, id: u64, limits: Limits) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        Self::start_in(directory, id, limits, dir, LONG_TIMEOUT).await
-    }
-
     /// Starts a node with an existing data folder.
     pub(crate) async fn start_in(
         directory: &Directory,
         id: u64,
-        limits: Limits,
         dir: TempDir,
         copy_timeout: Duration,
     ) -> Self {
@@ -98,7 +92,7 @@ impl TestNode {
             node_id: id,
             store_uuid: format!("uuid-{id}"),
             inline_bytes: 0,
-            limits,
+            limits: super::UNLIMITED,
         };
         let store = ResultStore::open(options).await.unwrap();
         let peer_identity = PeerIdentity {
@@ -151,23 +145,21 @@ impl TestNode {
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Like [`nodes`], but with the default timeout for copies.
-pub(crate) async fn impatient_nodes(count: u64, limits: Limits) -> (Directory, Vec<TestNode>) {
+pub(crate) async fn impatient_nodes(count: u64) -> (Directory, Vec<TestNode>) {
+    start_nodes(count, Duration::from_secs(1)).await
+}
+
+/// Starts nodes with the ids 1 to `count`, and a long timeout for copies.
+pub(crate) async fn nodes(count: u64) -> (Directory, Vec<TestNode>) {
+    start_nodes(count, LONG_TIMEOUT).await
+}
+
+async fn start_nodes(count: u64, copy_timeout: Duration) -> (Directory, Vec<TestNode>) {
     let directory = Directory::default();
     let mut nodes = Vec::new();
     for id in 1..=count {
         let dir = tempfile::tempdir().unwrap();
-        let patience = Duration::from_secs(1);
-        nodes.push(TestNode::start_in(&directory, id, limits, dir, patience).await);
-    }
-    (directory, nodes)
-}
-
-/// Starts nodes with the ids 1 to `count`, and a long timeout for copies.
-pub(crate) async fn nodes(count: u64, limits: Limits) -> (Directory, Vec<TestNode>) {
-    let directory = Directory::default();
-    let mut nodes = Vec::new();
-    for id in 1..=count {
-        nodes.push(TestNode::start(&directory, id, limits).await);
+        nodes.push(TestNode::start_in(&directory, id, dir, copy_timeout).await);
     }
     (directory, nodes)
 }

@@ -1,21 +1,21 @@
 //! Small results that the registry stores, and results that become too long for it.
 
 use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use libra_actors::ports::{
-    ReplicationOptions, ResultPart, ResultStorePort, ResultWriter, StoreError,
-};
+use libra_actors::ports::{ReplicationOptions, ResultStorePort, ResultWriter, StoreError};
 use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId, NodeId};
 
-use super::tests::{Response, holder};
+use super::tests::holder;
 use crate::render::RenderOptions;
 use crate::store::names;
-use crate::testing::{EPOCH, JOB, UNLIMITED, batch, columns, schema, store};
+use crate::testing::{
+    EPOCH, JOB, Response, UNLIMITED, append, batch, columns, completed, schema, store,
+    temporary_store,
+};
 use crate::{Limits, ReadError, ReplicaRegistry, ResultStore, StoreOptions};
 
 /// A registry that has room for results if the value is true.
@@ -41,9 +41,10 @@ impl ReplicaRegistry for Room {
 
 const INLINE: usize = 2_000;
 
-async fn with_room(dir: &Path, limits: Limits) -> (ResultStore, Room) {
+async fn with_room(limits: Limits) -> (tempfile::TempDir, ResultStore, Room) {
+    let dir = tempfile::tempdir().unwrap();
     let options = StoreOptions {
-        dir: dir.join("results"),
+        dir: dir.path().join("results"),
         node_id: NodeId(1),
         store_uuid: "uuid".to_owned(),
         inline_bytes: INLINE,
@@ -52,7 +53,7 @@ async fn with_room(dir: &Path, limits: Limits) -> (ResultStore, Room) {
     let (store, room) = (ResultStore::open(options).await.unwrap(), Room::default());
     room.is(true);
     store.set_replica_registry(Arc::new(room.clone()));
-    (store, room)
+    (dir, store, room)
 }
 
 /// The responses for a result: a schema, a batch for each of these numbers of rows, and the end. Each batch has at
@@ -64,11 +65,7 @@ fn responses(batches: &[u64]) -> Vec<Response> {
         parts.push(batch(first, *rows, None));
         first += rows;
     }
-    parts.push(ResultPart::Complete);
-    let numbered = parts.into_iter().enumerate();
-    numbered
-        .map(|(at, part)| (format!("r{at}"), part))
-        .collect()
+    completed(parts)
 }
 
 async fn open(store: &ResultStore, fresh: bool) -> Box<dyn ResultWriter> {
@@ -78,12 +75,6 @@ async fn open(store: &ResultStore, fresh: bool) -> Box<dyn ResultWriter> {
     };
     let opened = store.replicated_writer(JOB, EPOCH, &copying).await;
     opened.unwrap()
-}
-
-async fn append(writer: &mut dyn ResultWriter, responses: &[Response]) {
-    for (id, part) in responses {
-        writer.append(id, part.clone()).await.unwrap();
-    }
 }
 
 async fn sealed(store: &ResultStore, fresh: bool, responses: &[Response]) -> ResultManifest {
@@ -99,15 +90,14 @@ async fn files(store: &ResultStore) -> usize {
 
 #[tokio::test]
 async fn a_small_result_is_no_file_and_read_everywhere() {
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (owner, _) = with_room(here.path(), UNLIMITED).await;
+    let (_dir, owner, _) = with_room(UNLIMITED).await;
     let manifest = sealed(&owner, true, &responses(&[3])).await;
     assert_eq!((manifest.rows, manifest.batches, manifest.epoch), (3, 1, 3));
     assert_eq!(manifest.inline.len() as u64, manifest.file_length);
     assert_eq!((manifest.holders.len(), files(&owner).await), (0, 0));
 
     // A store without a registry writes the same bytes to a file.
-    let other = store(there.path(), UNLIMITED).await;
+    let (_other_dir, other) = temporary_store().await;
     let of_a_file = sealed(&other, true, &responses(&[3])).await;
     let file = fs::read(names::path(other.dir(), JOB, EPOCH)).unwrap();
     assert_eq!(manifest.inline, file);
@@ -125,11 +115,10 @@ async fn a_small_result_is_no_file_and_read_everywhere() {
 
 #[tokio::test]
 async fn what_does_not_match_its_manifest_is_not_served() {
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (owner, _) = with_room(here.path(), UNLIMITED).await;
+    let (_dir, owner, _) = with_room(UNLIMITED).await;
     let manifest = sealed(&owner, true, &responses(&[3])).await;
     // Reads with another store, whose cache is empty.
-    let other = store(there.path(), UNLIMITED).await;
+    let (_other_dir, other) = temporary_store().await;
     for at in 0..manifest.inline.len() {
         let mut bytes = manifest.inline.to_vec();
         bytes[at] ^= 1;
@@ -151,9 +140,8 @@ async fn what_does_not_match_its_manifest_is_not_served() {
 
 #[tokio::test]
 async fn what_turns_out_too_long_becomes_a_file_with_all_of_it() {
-    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (owner, _) = with_room(dir.path(), UNLIMITED).await;
-    let plain = store(other.path(), UNLIMITED).await;
+    let (_dir, owner, _) = with_room(UNLIMITED).await;
+    let (_other_dir, plain) = temporary_store().await;
     for batches in [vec![2, 2, 2], vec![1, 5_000], vec![40_000, 1]] {
         let manifest = sealed(&owner, true, &responses(&batches)).await;
         assert_eq!(manifest, sealed(&plain, true, &responses(&batches)).await);
@@ -171,8 +159,7 @@ async fn what_turns_out_too_long_becomes_a_file_with_all_of_it() {
 
 #[tokio::test]
 async fn without_room_and_after_a_takeover_there_is_a_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let (owner, room) = with_room(dir.path(), UNLIMITED).await;
+    let (_dir, owner, room) = with_room(UNLIMITED).await;
     for (room_before, room_after, fresh) in [
         (false, false, true),
         (true, false, true),
@@ -194,8 +181,7 @@ async fn without_room_and_after_a_takeover_there_is_a_file() {
 
 #[tokio::test]
 async fn nothing_is_said_to_be_stored_before_its_end_unless_it_is_a_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let (owner, _) = with_room(dir.path(), UNLIMITED).await;
+    let (_dir, owner, _) = with_room(UNLIMITED).await;
     let responses = responses(&[1, 1]);
     let mut writer = open(&owner, true).await;
     append(&mut *writer, &responses[..2]).await;
@@ -211,8 +197,7 @@ async fn nothing_is_said_to_be_stored_before_its_end_unless_it_is_a_file() {
 
 #[tokio::test]
 async fn what_is_kept_until_its_end_is_committed_is_found_by_the_next_writer() {
-    let dir = tempfile::tempdir().unwrap();
-    let (owner, _) = with_room(dir.path(), UNLIMITED).await;
+    let (_dir, owner, _) = with_room(UNLIMITED).await;
     let mut writer = open(&owner, true).await;
     append(&mut *writer, &responses(&[3])).await;
     writer.sync().await.unwrap();
@@ -234,12 +219,11 @@ async fn what_is_kept_until_its_end_is_committed_is_found_by_the_next_writer() {
 /// stop the operation, that node needs the stored result.
 #[tokio::test]
 async fn a_small_result_that_was_cut_is_a_file_and_says_so() {
-    let dir = tempfile::tempdir().unwrap();
     let limits = Limits {
         max_rows: 2,
         ..UNLIMITED
     };
-    let (owner, _) = with_room(dir.path(), limits).await;
+    let (_dir, owner, _) = with_room(limits).await;
     let mut writer = open(&owner, true).await;
     append(&mut *writer, &responses(&[3])[..2]).await;
     writer.sync().await.unwrap();
@@ -251,8 +235,7 @@ async fn a_small_result_that_was_cut_is_a_file_and_says_so() {
 
 #[tokio::test]
 async fn a_writer_of_an_older_epoch_stores_nothing() {
-    let dir = tempfile::tempdir().unwrap();
-    let (owner, _) = with_room(dir.path(), UNLIMITED).await;
+    let (_dir, owner, _) = with_room(UNLIMITED).await;
     let mut writer = open(&owner, true).await;
     let responses = responses(&[3]);
     append(&mut *writer, &responses[..2]).await;

@@ -5,15 +5,17 @@ use std::fs;
 use libra_actors::ports::{ResultPart, ResultStorePort, ResultWriter, StoredProgress};
 use libra_proto::types::{Epoch, JobId};
 
-use super::tests::{Response, holder, responses};
+use super::tests::{holder, responses};
 use crate::store::names;
-use crate::testing::{EPOCH, JOB, UNLIMITED, batch, columns, in_pieces, schema, store};
+use crate::testing::{
+    EPOCH, JOB, Response, UNLIMITED, append, batch, columns, completed, in_pieces, schema, store,
+    temporary_store,
+};
 use crate::{ReadError, RenderOptions};
 
 #[tokio::test]
 async fn progress_is_what_is_durable() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     for (id, part) in responses(&[3, 1]) {
         writer.append(&id, part).await.unwrap();
@@ -39,8 +41,7 @@ async fn progress_is_what_is_durable() {
 
 #[tokio::test]
 async fn a_second_writer_waits_for_the_first_to_go() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let mut first = store.writer(JOB, EPOCH).await.unwrap();
     let second = tokio::spawn({
         let store = store.clone();
@@ -53,16 +54,13 @@ async fn a_second_writer_waits_for_the_first_to_go() {
 }
 
 async fn append_all(writer: &mut dyn ResultWriter, responses: &[Response]) {
-    for (id, part) in responses {
-        writer.append(id, part.clone()).await.unwrap();
-    }
+    append(writer, responses).await;
     writer.sync().await.unwrap();
 }
 
 #[tokio::test]
 async fn lists_and_removes() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let mut lengths = Vec::new();
     for (job, epoch) in [(1, 1), (1, 2), (257, 1)] {
         let mut writer = store.writer(JobId(job), Epoch(epoch)).await.unwrap();
@@ -130,8 +128,7 @@ async fn a_file_that_does_not_match_its_manifest_is_not_served() {
 
 #[tokio::test]
 async fn unsynced_bytes_are_bounded_and_become_durable_beside_the_appends() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
     let (mut appended, mut seen) = (0, 0);
     for number in 0..60 {
@@ -163,16 +160,9 @@ async fn unsynced_bytes_are_bounded_and_become_durable_beside_the_appends() {
 
 #[tokio::test]
 async fn the_next_owner_goes_on_in_the_middle_of_a_batchs_pieces() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store(dir.path(), UNLIMITED).await;
+    let (_dir, store) = temporary_store().await;
     let pieces = in_pieces(batch(0, 1_000, None), 2_000);
-    let responses: Vec<_> = [schema(columns())]
-        .into_iter()
-        .chain(pieces)
-        .chain([ResultPart::Complete])
-        .enumerate()
-        .map(|(at, part)| (format!("r{at}"), part))
-        .collect();
+    let responses = completed([schema(columns())].into_iter().chain(pieces));
     assert!(responses.len() > 6);
     for stop in 2..responses.len() - 1 {
         store.remove(JOB).await.unwrap();

@@ -14,9 +14,7 @@ use proptest::prelude::*;
 use super::file::{ResultFile, Target};
 use crate::store::Limits;
 use crate::store::format::HEADER_LEN;
-use crate::testing::{EPOCH, JOB, UNLIMITED};
-
-pub(super) type Response = (String, ResultPart);
+use crate::testing::{EPOCH, JOB, Response, UNLIMITED};
 
 fn target(dir: &Path, limits: Limits) -> Target {
     Target {
