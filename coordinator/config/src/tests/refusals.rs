@@ -338,7 +338,7 @@ const FILES: &[(&str, &[&str])] = &[
 #[test]
 fn files_with_mistakes_are_refused() {
     for (yaml, parts) in FILES {
-        let message = load(yaml, &[], &[]).map(|_| ()).unwrap_err();
+        let message = load(yaml, &[], &[]).unwrap_err();
         for part in *parts {
             assert!(
                 message.contains(part),
@@ -417,29 +417,27 @@ fn variables_with_mistakes_are_refused() {
             "environment variable LIBRA_CLUSTER_PEERS: libra.cluster.peers and libra.node.id",
         ),
     ] {
-        let message = load("", &[(name, value)], &[]).map(|_| ()).unwrap_err();
+        let message = load("", &[(name, value)], &[]).unwrap_err();
         assert!(message.contains(part), "{name}={value} -> {message}");
     }
     let twice = [
         ("LIBRA_SESSION_MAX_SESSIONS", "1"),
         ("LIBRA_SESSION_MAXSESSIONS", "2"),
     ];
-    let message = load("", &twice, &[]).map(|_| ()).unwrap_err();
+    let message = load("", &twice, &[]).unwrap_err();
     assert!(message.contains("is given twice"), "{message}");
 }
 
 #[test]
 fn a_mistake_below_a_better_layer_is_still_one() {
     let message = load("libra.session.mode: X", &[], &["libra.session.mode=SHARED"]);
-    assert!(message.map(|_| ()).unwrap_err().contains("`X`"));
+    assert!(message.unwrap_err().contains("`X`"));
 }
 
 #[test]
 fn all_mistakes_come_in_one_message() {
     let yaml = "libra.session.mode: X\nlibra.scheduler.slots: 0\nspark.remot: y";
-    let message = load(yaml, &[], &["libra.node.id=z"])
-        .map(|_| ())
-        .unwrap_err();
+    let message = load(yaml, &[], &["libra.node.id=z"]).unwrap_err();
     assert!(
         message.starts_with("4 errors in the configuration\n"),
         "{message}"
@@ -472,7 +470,7 @@ fn no_message_shows_a_secret() {
         "libra.node.id: ${LEADS_ON}",
     ] {
         let env = [("MY_SECRET", secret), ("LEADS_ON", "${hunter2}")];
-        let message = load(yaml, &env, &[]).map(|_| ()).unwrap_err();
+        let message = load(yaml, &env, &[]).unwrap_err();
         assert!(!message.contains(secret), "{yaml}\n -> {message}");
     }
 }
@@ -480,18 +478,23 @@ fn no_message_shows_a_secret() {
 #[test]
 fn values_are_shown_short_and_on_one_line() {
     let long = format!("libra.session.mode: \"{}\\nx\"", "y".repeat(5_000));
-    let message = load(&long, &[], &[]).map(|_| ()).unwrap_err();
+    let message = load(&long, &[], &[]).unwrap_err();
     assert!(message.len() < 400 && !message.contains('\n'), "{message}");
+}
+
+/// The error for a configuration that names `xml` as its allocation file.
+fn refusal_with_pools(yaml: &str, xml: &str) -> String {
+    let folder = TempDir::new().unwrap();
+    let yaml = format!("{yaml}\nspark.config.spark.scheduler.allocation.file: f.xml");
+    std::fs::write(folder.path().join("application.yml"), yaml).unwrap();
+    std::fs::write(folder.path().join("f.xml"), xml).unwrap();
+    load_from(&folder, &[], &[]).unwrap_err()
 }
 
 #[test]
 fn a_bad_allocation_file_is_refused_with_its_line() {
-    let folder = TempDir::new().unwrap();
-    let yaml = "spark.config.spark.scheduler.allocation.file: f.xml";
-    std::fs::write(folder.path().join("application.yml"), yaml).unwrap();
     let xml = "<allocations>\n<pool name='a'><weight>0</weight></pool></allocations>";
-    std::fs::write(folder.path().join("f.xml"), xml).unwrap();
-    let message = load_from(&folder, &[], &[]).map(|_| ()).unwrap_err();
+    let message = refusal_with_pools("", xml);
     assert!(
         message.starts_with("f.xml:2: pool `a`: <weight> `0`"),
         "{message}"
@@ -500,24 +503,16 @@ fn a_bad_allocation_file_is_refused_with_its_line() {
 
 #[test]
 fn a_pool_of_an_unknown_server_group_is_refused() {
-    let folder = TempDir::new().unwrap();
-    let yaml = "spark.config.spark.scheduler.allocation.file: f.xml";
-    std::fs::write(folder.path().join("application.yml"), yaml).unwrap();
     let xml = "<allocations><pool name='a'><serverGroup>bi</serverGroup></pool></allocations>";
-    std::fs::write(folder.path().join("f.xml"), xml).unwrap();
-    let message = load_from(&folder, &[], &[]).map(|_| ()).unwrap_err();
+    let message = refusal_with_pools("", xml);
     let expected = "pool `a`: <serverGroup> `bi` is not allowed; allowed: default";
     assert!(message.contains(expected), "{message}");
 }
 
 #[test]
 fn mistakes_of_both_files_are_one_message() {
-    let folder = TempDir::new().unwrap();
-    let yaml = "libra.session.mode: BOTH\nspark.config.spark.scheduler.allocation.file: f.xml";
-    std::fs::write(folder.path().join("application.yml"), yaml).unwrap();
     let xml = "<allocations>\n<pool/>\n<pool name='a'><weight>2.0</weight></pool></allocations>";
-    std::fs::write(folder.path().join("f.xml"), xml).unwrap();
-    let message = load_from(&folder, &[], &[]).map(|_| ()).unwrap_err();
+    let message = refusal_with_pools("libra.session.mode: BOTH", xml);
     for part in ["3 errors", "libra.session.mode", "f.xml:2: ", "f.xml:3: "] {
         assert!(message.contains(part), "{message}");
     }
@@ -531,7 +526,7 @@ fn an_unreadable_file_is_refused() {
             config_path: Some(path),
             ..LoadOptions::default()
         };
-        Config::load(options).map(|_| ()).unwrap_err().to_string()
+        Config::load(options).unwrap_err().to_string()
     };
     assert!(load(folder.path().to_owned()).starts_with("cannot read the configuration"));
     let binary = folder.path().join("binary.yml");
