@@ -30,11 +30,11 @@ struct Day {
 fn days_of_changing_load_with_faults() {
     let number =
         |name, default: u64| std::env::var(name).map_or(default, |it| it.parse().expect(name));
-    let (first, days) = (number("SEED", 1), number("DAYS", 20));
+    let (first, days) = (number("LIBRA_TEST_SEED", 1), number("DAYS", 20));
     let (mut statements, mut launches, mut moves) = (0, 0, 0);
     let mut failed = Vec::new();
-    for seed in first..first + days {
-        let day = std::thread::Builder::new().name(format!("SEED={seed}"));
+    for seed in (0..days).map(|day| first.wrapping_add(day)) {
+        let day = std::thread::Builder::new().name(format!("LIBRA_TEST_SEED={seed}"));
         let Ok(world) = day.spawn(move || Day::new(seed).play()).unwrap().join() else {
             failed.push(seed);
             continue;
