@@ -60,11 +60,7 @@ async fn leadership_that_comes_and_goes_leaves_one_instance() {
     assert!((8..=12).contains(&now.len()), "{now:?}");
     assert!(now.iter().all(|term| *term == 500));
     let all = terms(&registry, 0);
-    assert!(
-        all.iter()
-            .skip_while(|term| **term != 500)
-            .all(|term| *term == 500)
-    );
+    assert!(all.is_sorted(), "{all:?}");
 }
 
 /// Deadlines use the registry clock. So a node with a wrong clock finds them overdue at the same time as the

@@ -7,7 +7,6 @@ use libra_actors::spark::{
     Body, Client, ClientOptions, ResponseStream, ServerAddress, SparkError, SparkSession,
 };
 use libra_proto::registry::Incarnation;
-use tokio::time::sleep;
 use uuid::Uuid;
 
 pub(crate) fn server_address() -> ServerAddress {

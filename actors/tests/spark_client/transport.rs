@@ -3,14 +3,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions, ServerAddress, SparkErrorKind};
+use libra_actors::spark::{Client, ClientOptions, ServerAddress, SparkErrorKind, SparkSession};
 use libra_proto::registry::Incarnation;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::support::{Opened, id, open, read, server_address, sleeper};
+use super::support::{id, open, read, server_address, sleeper};
 
 const LIMIT: Duration = Duration::from_secs(1);
 
@@ -173,36 +173,28 @@ async fn carry(mut here: TcpStream, target: String, mut modes: watch::Receiver<M
     }
 }
 
-async fn behind(proxy: &Proxy, options: ClientOptions) -> Opened {
+async fn behind(proxy: &Proxy, options: ClientOptions) -> SparkSession {
     let client = client_of(proxy.address, options);
     let incarnation = client.open(&id(), &BTreeMap::new()).await.unwrap();
-    Opened {
-        spark: client.session(&incarnation),
-        incarnation,
-    }
+    client.session(&incarnation)
 }
 
 #[tokio::test]
 async fn real_a_cut_connection_is_unreachable_and_comes_back() {
     let proxy = Proxy::start().await;
-    let opened = behind(&proxy, ClientOptions::default()).await;
+    let spark = behind(&proxy, ClientOptions::default()).await;
     let operation = id();
-    let mut stream = opened
-        .spark
-        .execute(&operation, &sleeper(3), "")
-        .await
-        .unwrap();
+    let mut stream = spark.execute(&operation, &sleeper(3), "").await.unwrap();
     let first = stream.next().await.unwrap().unwrap();
     proxy.mode.send(Mode::Cut).unwrap();
     let error = read(stream).await.unwrap_err();
     assert_eq!(error.kind, SparkErrorKind::Unreachable, "{error}");
     assert_eq!(
-        opened.spark.keep_alive().await.unwrap_err().kind,
+        spark.keep_alive().await.unwrap_err().kind,
         SparkErrorKind::Unreachable
     );
     proxy.mode.send(Mode::Carry).unwrap();
-    let rest = opened
-        .spark
+    let rest = spark
         .reattach(&operation, Some(&first.response_id))
         .await
         .unwrap();
@@ -221,13 +213,9 @@ async fn real_a_frozen_connection_is_replaced() {
         idle_limit: Duration::from_secs(60),
         ..ClientOptions::default()
     };
-    let opened = behind(&proxy, options).await;
+    let spark = behind(&proxy, options).await;
     let operation = id();
-    let mut stream = opened
-        .spark
-        .execute(&operation, &sleeper(5), "")
-        .await
-        .unwrap();
+    let mut stream = spark.execute(&operation, &sleeper(5), "").await.unwrap();
     let first = stream.next().await.unwrap().unwrap();
     proxy.mode.send(Mode::Freeze).unwrap();
     // The pings end the stream, before the idle limit does.
@@ -235,8 +223,7 @@ async fn real_a_frozen_connection_is_replaced() {
     let error = error.unwrap().unwrap_err();
     assert_eq!(error.kind, SparkErrorKind::Unreachable, "{error}");
     proxy.mode.send(Mode::Carry).unwrap();
-    let rest = opened
-        .spark
+    let rest = spark
         .reattach(&operation, Some(&first.response_id))
         .await
         .unwrap();
@@ -269,12 +256,9 @@ async fn real_an_idle_connection_stays_open() {
         ping_interval: Duration::from_millis(200),
         ..ClientOptions::default()
     };
-    let opened = behind(&proxy, options).await;
-    opened.spark.keep_alive().await.unwrap();
+    let spark = behind(&proxy, options).await;
+    spark.keep_alive().await.unwrap();
     sleep(Duration::from_secs(3)).await;
-    timeout(LIMIT, opened.spark.keep_alive())
-        .await
-        .unwrap()
-        .unwrap();
+    timeout(LIMIT, spark.keep_alive()).await.unwrap().unwrap();
     assert_eq!(proxy.accepted.load(Ordering::Relaxed), 1);
 }

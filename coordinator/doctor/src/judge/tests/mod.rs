@@ -5,7 +5,6 @@ mod nodes;
 mod server_groups;
 mod spark;
 
-use clap::ValueEnum;
 use libra_proto::admin::{
     Build, ClusterStatusResponse, DiagnoseResponse, DiskDiagnosis, FsyncDiagnosis, LeaseDiagnosis,
     LockState, Node, NodeRole, NodeState, PluginState, RaftDiagnosis, Reachable, ServerDiagnosis,
@@ -287,16 +286,13 @@ fn a_shared_default_is_a_problem_with_rights() {
     ] {
         let mut facts = healthy(3);
         server_groups::add_default(&mut facts, level);
-        for node in &mut facts.nodes {
-            let Reply::Direct { diagnosis, .. } = &mut node.reply else {
-                continue;
-            };
+        change_all(&mut facts, |diagnosis| {
             diagnosis.settings = vec![SettingDiagnosis {
                 key: "libra.rights".to_owned(),
                 in_force: rights.to_owned(),
                 ..SettingDiagnosis::default()
             }];
-        }
+        });
         assert_found(&format!("{level:?} {rights}"), &facts, expected);
     }
 }
