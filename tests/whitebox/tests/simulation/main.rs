@@ -1,7 +1,8 @@
 //! Tests whole coordinators (with tonic, ractor, openraft and the result store) and the stub in a
 //! simulated network, with broken links, crashes and power cuts.
 //!
-//! `SEED=7` runs this seed in the test's own process. `SEEDS=100` runs this many seeds.
+//! Seeds count up from `LIBRA_TEST_SEED`. `SEED=7` runs this seed in the test's own process.
+//! `SEEDS=100` runs this many seeds.
 
 mod deadlines;
 mod faults;
@@ -18,36 +19,46 @@ mod work;
 mod world;
 mod writes;
 
+use std::ops::Range;
+
 use anyhow::{Result, anyhow, bail, ensure};
 use libra_proto::safety::Safety;
-use seeds::{play, process, story_of};
+use seeds::{play, play_seeds, process, story_of};
 
 /// Number of seeds within which a test must detect a missing safety check.
 const MAX_SEEDS: u64 = 3;
+/// Number of seeds of the scripts that draw their faults, in each run.
+const RANDOM_SEEDS: u64 = 2;
+/// The further seeds of the long tests, as offsets from the seed of the run.
+const LONG_SEEDS: Range<u64> = RANDOM_SEEDS..6;
 
 /// Makes a test of each script, with the script's name.
 macro_rules! scripts {
-    ($setup:expr; $($module:ident::$name:ident,)*) => {$(
+    ($setup:expr, seeds: $seeds:expr; $($module:ident::$name:ident,)*) => {$(
         #[test]
         fn $name() -> Result<()> {
-            play(stringify!($name), $setup, $module::$name)
+            play(stringify!($name), $setup, $seeds, $module::$name)
         }
     )*};
 }
 
 scripts! {
-    server_groups::SETUP;
+    server_groups::SETUP, seeds: 1;
     server_groups::a_spare_server_makes_room_for_another_group,
     server_groups::only_statements_wake_a_group_and_they_say_why_they_wait,
     server_groups::servers_come_and_go,
 }
 
 scripts! {
-    world::FIXED_SERVERS;
-    deadlines::promised_times_hold,
+    world::FIXED_SERVERS, seeds: RANDOM_SEEDS;
     faults::random_faults,
     faults::random_reports,
     lost_spark::spark_servers_die,
+}
+
+scripts! {
+    world::FIXED_SERVERS, seeds: 1;
+    deadlines::promised_times_hold,
     safeties::a_leader_with_sessions_is_cut_off,
     safeties::a_session_moves_again_and_again,
     safeties::an_owner_dies_after_the_end,
@@ -64,6 +75,30 @@ scripts! {
     scenarios::the_power_fails,
     writes::a_cancelled_write_writes_nothing_though_its_owner_crashes,
     writes::a_cancelled_write_writes_nothing_though_spark_is_cut_off,
+}
+
+#[test]
+fn long_random_faults_and_reports() -> Result<()> {
+    play_seeds("random_faults", LONG_SEEDS)?;
+    play_seeds("random_reports", LONG_SEEDS)
+}
+
+#[test]
+fn long_spark_servers_die_come_and_go() -> Result<()> {
+    play_seeds("spark_servers_die", LONG_SEEDS)?;
+    play_seeds("servers_come_and_go", LONG_SEEDS)
+}
+
+#[test]
+fn long_cancelled_writes_write_nothing() -> Result<()> {
+    play_seeds(
+        "a_cancelled_write_writes_nothing_though_its_owner_crashes",
+        LONG_SEEDS,
+    )?;
+    play_seeds(
+        "a_cancelled_write_writes_nothing_though_spark_is_cut_off",
+        LONG_SEEDS,
+    )
 }
 
 #[test]

@@ -10,10 +10,12 @@
 use std::env;
 use std::future::Future;
 use std::io::Write as _;
+use std::ops::Range;
 use std::process::{Command, Output};
 use std::thread;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use libra_tests::dice;
 use mad_turmoil::time::SimClocksGuard;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -32,17 +34,22 @@ pub(crate) fn number(variable: &str) -> Option<u64> {
     env::var(variable).ok()?.parse().ok()
 }
 
-/// Runs a script: with the seed in `SEED` in this process, or with seeds from 1 in separate
+/// Runs a test once for each offset from the seed of this run, each time in a separate process.
+pub(crate) fn play_seeds(test: &str, offsets: Range<u64>) -> Result<()> {
+    for offset in offsets {
+        story_of(test, dice::seed().wrapping_add(offset))?;
+    }
+    Ok(())
+}
+
+/// Runs a script: with the seed in `SEED` in this process, or else with `seeds` seeds in separate
 /// processes. `test` is the name of the calling test.
-pub(crate) fn play<F>(test: &str, setup: Setup, script: fn(World) -> F) -> Result<()>
+pub(crate) fn play<F>(test: &str, setup: Setup, seeds: u64, script: fn(World) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>> + 'static,
 {
     let Some(seed) = number(SEED) else {
-        for seed in 1..=number(SEEDS).unwrap_or(1) {
-            story_of(test, seed)?;
-        }
-        return Ok(());
+        return play_seeds(test, 0..number(SEEDS).unwrap_or(seeds));
     };
     // Create the folder before the seed is set: a retry after a name conflict would use another
     // random number.
