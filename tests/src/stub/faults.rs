@@ -66,6 +66,20 @@ fn once() -> u32 {
     1
 }
 
+impl Fault {
+    /// The next `times` calls of a method suffer this loss.
+    #[must_use]
+    pub fn losing(method: Method, lose: Lose, times: u32) -> Self {
+        Self {
+            method,
+            delay_ms: 0,
+            lose,
+            cut_after: None,
+            times,
+        }
+    }
+}
+
 /// The pending faults.
 #[derive(Debug, Default)]
 pub struct Faults {

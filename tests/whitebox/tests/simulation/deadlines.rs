@@ -62,6 +62,10 @@ pub(crate) async fn promised_times_hold(world: World) -> Result<()> {
     let record = world.ends(next, job).await?;
     ensure!(error_class(&record) == "LIBRA_TIMEOUT", "{record:?}");
     within("the timeout", since, TIMEOUT + CANCEL)?;
+    ensure!(
+        since.elapsed() + CANCEL >= TIMEOUT,
+        "the timeout came early"
+    );
 
     let (job, since) = start("loses Spark", None).await?;
     world.sparks()[0].restart_driver();

@@ -4,8 +4,10 @@
 //! Seeds count up from `LIBRA_TEST_SEED`. `SEED=7` runs this seed in the test's own process.
 //! `SEEDS=100` runs this many seeds.
 
+mod cancels;
 mod deadlines;
 mod faults;
+mod leaders;
 mod lost_spark;
 mod net;
 mod node;
@@ -58,7 +60,12 @@ scripts! {
 
 scripts! {
     world::FIXED_SERVERS, seeds: 1;
+    cancels::the_next_owner_carries_out_cancels,
+    cancels::the_next_owner_does_not_take_a_poison_for_the_statement,
     deadlines::promised_times_hold,
+    leaders::a_leader_transfer_to_an_unreachable_node_fails,
+    leaders::one_cluster_forms_despite_power_cuts,
+    leaders::the_queue_and_idempotency_keys_survive_the_leader,
     safeties::a_leader_with_sessions_is_cut_off,
     safeties::a_session_moves_again_and_again,
     safeties::an_owner_dies_after_the_end,

@@ -186,6 +186,10 @@ async fn the_owner_is_cut_off(world: World, how: Cut) -> Result<()> {
     ensure!(record.ended_on_node != owner, "{record:?}");
     let record = world.succeeds(at, job).await?;
     ensure!(record.ended_on_node != owner, "{record:?}");
+    if matches!(how, Cut::ItIsNotHeard) {
+        let now = world.leader_among(&others(owner)).await?;
+        ensure!(now == leader, "a mute follower has caused an election");
+    }
     heal(&world, owner);
     world.until_registries_equal(&NODES).await?;
     world.ran_once("moves")?;
