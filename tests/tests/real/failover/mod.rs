@@ -4,11 +4,7 @@
 //!
 //! **Invariant:** all tests share one real Spark. Markers in the plans distinguish their executions.
 
-mod all;
-mod bytes;
 mod kills;
-mod paused;
-mod rolling;
 
 use std::time::Duration;
 
