@@ -10,27 +10,43 @@ use super::{
 
 /// 23 MB in 200 batches, in about four seconds.
 const BIG: &str = "/* stub: rows=80000 row_bytes=280 batch_rows=400 batch_delay_ms=20 */ SELECT 1";
-const BIG_BYTES: usize = 22_000_000;
+/// Too large for the registry, so two nodes store it as a file.
+const MEDIUM: &str = "/* stub: rows=8000 row_bytes=280 batch_rows=400 */ SELECT 1";
+const MEDIUM_BYTES: u64 = 2_200_000;
 
-async fn run_undisturbed(cluster: &Cluster, session: &str) -> Result<(String, Bytes)> {
-    let ended = cluster
-        .any()?
-        .run(session, &Submit::sql(BIG), TIME_LIMIT)
-        .await?;
+/// Runs a statement. Returns its id and its result.
+async fn run(cluster: &Cluster, session: &str, code: &str) -> Result<(String, Bytes)> {
+    let api = cluster.any()?;
+    let ended = api.run(session, &Submit::sql(code), TIME_LIMIT).await?;
     succeeded(&ended)?;
-    let bytes = cluster.any()?.arrow(&ended.job_id).await?;
-    ensure!(bytes.len() > BIG_BYTES, "only {} bytes", bytes.len());
+    let bytes = api.arrow(&ended.job_id).await?;
     Ok((ended.job_id, bytes))
 }
 
-async fn killed_in_mid_stream(role: Role) -> Result<()> {
+/// Checks that each running node returns these results.
+async fn check_results(cluster: &Cluster, results: &[(String, Bytes)]) -> Result<()> {
+    for id in cluster.running() {
+        let api = cluster.api(id)?;
+        until("the node to serve", TIME_LIMIT, || async {
+            Ok(api.ready().await)
+        })
+        .await?;
+        for (job, wanted) in results {
+            ensure!(api.arrow(job).await? == *wanted, "{job} at node {id}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_result_is_whole_though_its_writer_died_in_mid_stream() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(30).start().await?;
-    let (session, victim) = session_and_victim(&cluster, role).await?;
-    let (_, wanted) = run_undisturbed(&cluster, &session).await?;
+    let (session, victim) = session_and_victim(&cluster, Role::Owner).await?;
+    let (_, wanted) = run(&cluster, &session, BIG).await?;
+    ensure!(wanted.len() > 22_000_000, "only {} bytes", wanted.len());
 
-    let owner = cluster.owner_of(&session).await?;
-    let results = cluster.node(owner)?.data_dir().join("results");
+    let results = cluster.node(victim)?.data_dir().join("results");
     let before = bytes_below(&results);
     let job = cluster
         .any()?
@@ -63,48 +79,13 @@ async fn killed_in_mid_stream(role: Role) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_result_is_whole_though_its_writer_died_in_mid_stream() -> Result<()> {
-    killed_in_mid_stream(Role::Owner).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_a_result_is_whole_though_its_writer_died_leading() -> Result<()> {
-    killed_in_mid_stream(Role::Both).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_result_reads_the_same_from_every_node_with_any_one_dead() -> Result<()> {
+async fn a_lost_replica_of_a_result_is_replaced() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).start().await?;
-    let (job, wanted) = run_undisturbed(&cluster, "default").await?;
-    for dead in cluster.ids() {
-        cluster.kill9(dead)?;
-        for id in cluster.running() {
-            let api = cluster.api(id)?;
-            until("the node to serve", TIME_LIMIT, || async {
-                Ok(api.ready().await)
-            })
-            .await?;
-            let read = api.arrow(&job).await?;
-            ensure!(read == wanted, "node {id} with node {dead} dead");
-            if dead == 1 {
-                let pages = api.pages(&job, 10_000).await?;
-                ensure!(pages.len() == 8, "{} pages", pages.len());
-            }
-        }
-        cluster.restart(dead).await?;
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_copy_is_made_anew_so_that_another_node_may_die() -> Result<()> {
-    let stub = stub().await?;
-    let mut cluster = three_nodes(&stub).start().await?;
-    let (job, wanted) = run_undisturbed(&cluster, "default").await?;
+    let result = run(&cluster, "default", MEDIUM).await?;
     let holds = |cluster: &Cluster, id: u64| -> Result<bool> {
         let results = cluster.node(id)?.data_dir().join("results");
-        Ok(bytes_below(&results) > BIG_BYTES as u64)
+        Ok(bytes_below(&results) > MEDIUM_BYTES)
     };
     let holders: Vec<_> = cluster
         .ids()
@@ -122,19 +103,11 @@ async fn a_lost_copy_is_made_anew_so_that_another_node_may_die() -> Result<()> {
     .await?;
     cluster.restart(holders[0]).await?;
     cluster.wipe(holders[1])?;
-    for id in cluster.running() {
-        let api = cluster.api(id)?;
-        until("the node to serve", TIME_LIMIT, || async {
-            Ok(api.ready().await)
-        })
-        .await?;
-        ensure!(api.arrow(&job).await? == wanted, "node {id}");
-    }
-    Ok(())
+    check_results(&cluster, &[result]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn small_results_need_no_file_and_no_node_in_particular() -> Result<()> {
+async fn inline_results_and_result_files_survive_the_death_of_any_node() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).start().await?;
     let files = |cluster: &Cluster| -> Result<u64> {
@@ -143,47 +116,28 @@ async fn small_results_need_no_file_and_no_node_in_particular() -> Result<()> {
         bytes.sum()
     };
     let empty = files(&cluster)?;
-    let mut small = Vec::new();
+    let mut results = Vec::new();
     for rows in [0, 1, 3] {
-        let submit = sql(&format!("rows={rows} row_bytes=4"));
-        let ended = cluster.any()?.run("default", &submit, TIME_LIMIT).await?;
-        succeeded(&ended)?;
-        let bytes = cluster.any()?.arrow(&ended.job_id).await?;
-        small.push((ended.job_id, bytes));
+        let code = sql(&format!("rows={rows} row_bytes=4")).code;
+        results.push(run(&cluster, "default", &code).await?);
     }
     ensure!(files(&cluster)? == empty, "a small result became a file");
+    run(&cluster, "default", &sql("rows=1 row_bytes=1024").code).await?;
+    ensure!(files(&cluster)? > empty + 2 * 1024, "no two files");
+    results.push(run(&cluster, "default", MEDIUM).await?);
 
-    // Reads the results with each node dead in turn, then after a restart of all nodes, from logs and snapshots.
-    let all_read = async |cluster: &Cluster| -> Result<()> {
-        for id in cluster.running() {
-            let api = cluster.api(id)?;
-            until("the node to serve", TIME_LIMIT, || async {
-                Ok(api.ready().await)
-            })
-            .await?;
-            for (job, wanted) in &small {
-                ensure!(api.arrow(job).await? == *wanted, "{job} at node {id}");
-            }
-        }
-        Ok(())
-    };
+    // Reads the results with each node dead in turn, then after a restart of all nodes.
     for dead in cluster.ids() {
         cluster.kill9(dead)?;
-        all_read(&cluster).await?;
+        check_results(&cluster, &results).await?;
         cluster.restart(dead).await?;
     }
     for id in cluster.ids() {
         cluster.kill9(id)?;
     }
-    for id in cluster.ids() {
-        cluster.spawn(id)?;
-    }
-    all_read(&cluster).await?;
+    cluster.start_all()?;
+    cluster.wait_ready().await?;
+    check_results(&cluster, &results).await?;
 
-    // This result is too large for the registry, so two nodes store it as a file.
-    let submit = sql("rows=1 row_bytes=1024");
-    let ended = cluster.any()?.run("default", &submit, TIME_LIMIT).await?;
-    succeeded(&ended)?;
-    ensure!(files(&cluster)? > empty + 2 * 1024, "no two files");
     nothing_ran_twice(&stub).await
 }

@@ -38,7 +38,7 @@ async fn check_crash(role: Role) -> Result<()> {
             let epoch = now.json::<libra_tests::harness::Session>(&[200])?.epoch;
             Ok(
                 leader.is_some_and(|leader| leader != victim || role == Role::Owner)
-                    && (epoch > before.epoch || role == Role::Leader),
+                    && epoch > before.epoch,
             )
         },
     )
@@ -52,7 +52,7 @@ async fn check_crash(role: Role) -> Result<()> {
     until_succeeded(&cluster, &cluster.ids(), &statement.job_id).await?;
     let after = cluster.any()?.session(&session).await?;
     ensure!(
-        after.spark_session_id == before.spark_session_id,
+        after.spark_session_id == before.spark_session_id && after.resets.is_empty(),
         "{after:?}"
     );
     let runs = stub.executions_of(&statement.operation_id).await?;
@@ -72,7 +72,7 @@ async fn a_crashed_leader_is_replaced_at_once() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_report_without_the_secret_is_refused() -> Result<()> {
+async fn a_crash_report_without_the_secret_is_refused() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, living) = session_and_victim(&cluster, Role::Both).await?;
@@ -84,7 +84,7 @@ async fn a_report_without_the_secret_is_refused() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_coordinator_without_its_guard_hands_over_and_ends() -> Result<()> {
+async fn a_coordinator_without_its_watchdog_hands_over_and_ends() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(30).profile(Profile::Patient);
     let mut cluster = cluster.start().await?;
@@ -106,7 +106,7 @@ async fn a_coordinator_without_its_guard_hands_over_and_ends() -> Result<()> {
 
 /// Terminals and service managers signal both processes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signal_to_guard_and_coordinator_counts_once() -> Result<()> {
+async fn a_signal_to_watchdog_and_coordinator_counts_once() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).start().await?;
     cluster.node(1)?.signal(Signal::TERM)?;

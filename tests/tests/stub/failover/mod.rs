@@ -1,19 +1,15 @@
-//! Failover with a stub instead of Spark. Nodes die and restart: their sessions move, and statements continue.
-//! The simulation checks how long that takes. It also cuts links and delays nodes, as `libra-chaos` does.
+//! Failover that needs real processes: the watchdog, signals, disks, and the ports for clients. A stub replaces Spark.
+//! All other cases are in the simulation.
 //!
 //! **Invariant:** the stub's ledger counts what ran. No statement runs twice, whatever happens.
 
-mod all;
 mod batches;
 mod bytes;
 mod clients;
 mod crashes;
 mod follow;
 mod full;
-mod intents;
-mod kills;
 mod lost_clients;
-mod many;
 mod rolling;
 
 use anyhow::{Result, ensure};
@@ -28,8 +24,6 @@ use libra_tests::scene::{
 enum Role {
     /// Owner of the session, but not the leader.
     Owner,
-    /// Leader, but not the owner of the session.
-    Leader,
     /// Leader and owner of the session.
     Both,
 }
@@ -37,18 +31,13 @@ enum Role {
 /// Creates a session. Returns it with the node that has this role.
 async fn session_and_victim(cluster: &Cluster, role: Role) -> Result<(String, u64)> {
     let leader = cluster.leader().await?;
-    let follower = cluster.others(leader)[0];
     let owner = match role {
         Role::Both => leader,
-        Role::Owner | Role::Leader => follower,
+        Role::Owner => cluster.others(leader)[0],
     };
     let session = session_owned_by(cluster, owner).await?;
     ensure!(cluster.leader().await? == leader, "another leads by now");
-    let victim = match role {
-        Role::Owner => follower,
-        Role::Leader | Role::Both => leader,
-    };
-    Ok((session, victim))
+    Ok((session, owner))
 }
 
 /// Waits until the statement has ended. Asks again after a 503, because an election can take long on a busy machine.

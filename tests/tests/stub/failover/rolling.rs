@@ -1,6 +1,7 @@
 //! One node after another is stopped with SIGTERM and started again, while clients work.
 
 use anyhow::{Result, ensure};
+use libra_tests::harness::Profile;
 use libra_tests::kill::RetryingClients;
 
 use super::{
@@ -41,15 +42,21 @@ async fn a_rolling_restart_fails_no_request_twice_and_no_statement() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_leaves_gives_its_sessions_up_before_it_is_gone() -> Result<()> {
+async fn sessions_are_spread_evenly_and_a_stopping_node_hands_its_own_over() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = three_nodes(&stub).isolated(12).start().await?;
+    let mut cluster = three_nodes(&stub)
+        .isolated(12)
+        .profile(Profile::Patient)
+        .start()
+        .await?;
     for n in 0..9 {
         let session = format!("user-{n}");
         // A node that waits for its statements would never leave.
         let running = cluster.any()?.submit(&session, &sql("hang")).await?;
         until_running(&stub, &running).await?;
     }
+    let nodes = cluster.any()?.cluster().await?.nodes;
+    ensure!(nodes.iter().all(|node| node.sessions == 3), "{nodes:?}");
     let leaving = cluster.leader().await?;
     ensure!(cluster.terminate(leaving).await?.success());
     // Other nodes own the sessions at once, without waiting for the end of a lease.
