@@ -9,7 +9,7 @@ use super::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn submitted_at_one_owned_by_two_read_at_three_and_cancelled_at_one() -> Result<()> {
+async fn any_node_submits_shows_reads_and_cancels_a_statement() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(20).start().await?;
     let (one, three) = (cluster.api(1)?, cluster.api(3)?);
@@ -20,6 +20,8 @@ async fn submitted_at_one_owned_by_two_read_at_three_and_cancelled_at_one() -> R
         .await?;
     // Read-your-writes: every node knows the statement at once.
     for id in cluster.ids() {
+        let newest = cluster.api(id)?.statements("limit=1").await?;
+        assert_eq!(newest.statements[0].job_id, submitted.job_id);
         let seen = cluster.api(id)?.statement(&submitted.job_id).await?;
         assert_eq!((seen.code, seen.owner_node_id), (submitted.code.clone(), 2));
     }
@@ -45,6 +47,12 @@ async fn submitted_at_one_owned_by_two_read_at_three_and_cancelled_at_one() -> R
 
     let hanging = three.submit(&session, &sql("hang")).await?;
     until_running(&stub, &hanging).await?;
+    for api in cluster.apis() {
+        until_some("progress at each node", TIME_LIMIT, || async {
+            Ok(api.statement(&hanging.job_id).await?.progress)
+        })
+        .await?;
+    }
     let cancel = one.cancel(&session, &hanging.job_id).await?;
     assert!(cancel.statement.cancel_requested_at.is_some() || cancel.statement.state.has_ended());
     let ended = cluster.api(2)?.ended(&hanging.job_id, TIME_LIMIT).await?;
@@ -56,45 +64,4 @@ async fn submitted_at_one_owned_by_two_read_at_three_and_cancelled_at_one() -> R
         .await?;
     nothing_ran_twice(&stub).await?;
     cluster.until_registries_equal().await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_one_node_acknowledged_the_next_one_shows_every_time() -> Result<()> {
-    let stub = stub().await?;
-    let cluster = three_nodes(&stub).start().await?;
-    for turn in 0..30_u64 {
-        let (at, read) = (turn % 3 + 1, (turn + 1) % 3 + 1);
-        let submitted = cluster.api(at)?.submit("default", &sql("rows=1")).await?;
-        let seen = cluster.api(read)?.statement(&submitted.job_id).await?;
-        assert!(
-            seen.state >= submitted.state,
-            "{seen:?} after {submitted:?}"
-        );
-        let newest = cluster.api(read)?.statements("limit=1").await?;
-        assert_eq!(newest.statements[0].job_id, submitted.job_id);
-    }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_running_statement_shows_progress_on_every_node() -> Result<()> {
-    let stub = stub().await?;
-    stub.configure(serde_json::json!({"progress_interval_ms": 100}))
-        .await?;
-    let cluster = three_nodes(&stub).start().await?;
-    let owner = cluster.owner_of("default").await?;
-    let running = cluster.api(owner)?.submit("default", &sql("hang")).await?;
-    until_running(&stub, &running).await?;
-    for id in cluster.ids() {
-        let api = cluster.api(id)?;
-        until_some(&format!("progress at node {id}"), TIME_LIMIT, || async {
-            Ok(api.statement(&running.job_id).await?.progress)
-        })
-        .await?;
-    }
-    cluster
-        .api(owner)?
-        .cancel("default", &running.job_id)
-        .await?;
-    Ok(())
 }

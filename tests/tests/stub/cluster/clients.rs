@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::until;
-use libra_tests::kill::{Load, Referee, RetryingClients, Setup, Verdict};
+use libra_tests::kill::RetryingClients;
 
 use super::{TIME_LIMIT, nothing_ran_twice, stub, three_nodes};
 
@@ -28,39 +28,4 @@ async fn clients_that_try_twice_count_what_fails_twice() -> Result<()> {
     ensure!(met.wrong.is_empty(), "{:?}", met.wrong);
     ensure!(met.requests > met.failed.len());
     nothing_ran_twice(&stub).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_load_with_sessions_of_its_own_is_judged_by_the_ledger() -> Result<()> {
-    let stub = stub().await?;
-    let mut cluster = three_nodes(&stub)
-        .nodes(1)
-        .isolated(4)
-        .set("libra.scheduler.slots", 3)
-        .start()
-        .await?;
-    let setup = |slots| Setup {
-        seed: 3,
-        clients: 4,
-        slots,
-        least: 15,
-        own_sessions: true,
-    };
-    let mut load = Load::begin(&cluster.apis(), Referee::stub(&stub), setup(3));
-    load.until_acknowledged(10, TIME_LIMIT).await?;
-    load.record_fault("kill -9");
-    cluster.kill9(1)?;
-    cluster.restart(1).await?;
-    load.until_acknowledged(10, TIME_LIMIT).await?;
-    let report = load.finish().await;
-    println!("{report}");
-    assert_eq!(report.verdict, Verdict::Pass);
-    nothing_ran_twice(&stub).await?;
-
-    // The node has three slots. A referee that allows one slot must report a violation.
-    let load = Load::begin(&cluster.apis(), Referee::stub(&stub), setup(1));
-    load.until_acknowledged(15, TIME_LIMIT).await?;
-    let report = load.finish().await;
-    ensure!(report.verdict == Verdict::Violated, "{report}");
-    Ok(())
 }

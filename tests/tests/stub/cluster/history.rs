@@ -20,7 +20,9 @@ async fn every_node_finds_old_statements() -> Result<()> {
     let api = cluster.api(1)?;
     let mut jobs = Vec::new();
     for _ in 0..3 {
-        let ended = api.run("default", &sql("rows=1"), TIME_LIMIT).await?;
+        let ended = api
+            .run("default", &sql("rows=3000 row_bytes=50"), TIME_LIMIT)
+            .await?;
         assert_succeeded(&ended);
         jobs.push(ended.job_id);
     }
@@ -32,6 +34,7 @@ async fn every_node_finds_old_statements() -> Result<()> {
     .await?;
     cluster.same_everywhere("statements?limit=1000").await?;
 
+    let newest_result = api.arrow(&jobs[2]).await?;
     sleep_for(EXCHANGE_DELAY).await;
     let leader = cluster.leader().await?;
     let wiped = cluster.others(leader)[0];
@@ -45,6 +48,9 @@ async fn every_node_finds_old_statements() -> Result<()> {
         || async { Ok(api.get(&format!("statements/{oldest}")).await?.status == 200) },
     )
     .await?;
+
+    cluster.until_voter(wiped).await?;
+    assert_eq!(api.arrow(&jobs[2]).await?, newest_result);
 
     let file = backup(&cluster, leader).await?;
     drop(cluster);

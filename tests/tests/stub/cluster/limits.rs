@@ -1,7 +1,7 @@
 //! Limits: statements of the maximum length run, and a deleted session makes room for another at once.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Api, Statement, Submit};
+use libra_tests::harness::{Api, Cluster, Statement, Submit};
 use reqwest::{Method, StatusCode};
 
 use super::{assert_succeeded, sql, stub, three_nodes, until_running};
@@ -31,12 +31,11 @@ async fn run(api: &Api, submit: &Submit, key: &str) -> Result<Statement> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_statement_of_exactly_the_limit_runs_through_every_node() -> Result<()> {
-    let stub = stub().await?;
-    let mut cluster = three_nodes(&stub).start().await?;
-    // Quotes double the length in JSON, because they are escaped.
-    for (id, filler) in cluster.ids().into_iter().zip(['x', '"', '\u{e9}']) {
+/// Runs a statement of the maximum length for each filler, each at another node. The first is a follower.
+async fn check_code_limit(cluster: &Cluster, fillers: &[char]) -> Result<()> {
+    let leader = cluster.leader().await?;
+    let nodes = cluster.others(leader).into_iter().chain([leader]);
+    for (id, &filler) in nodes.zip(fillers) {
         let submit = statement_of_length(MAX_CODE_BYTES, filler);
         let key = format!("at-node-{id}");
         let statement = run(cluster.api(id)?, &submit, &key).await?;
@@ -48,6 +47,21 @@ async fn a_statement_of_exactly_the_limit_runs_through_every_node() -> Result<()
         let refused = cluster.api(id)?.try_submit("default", &too_long, 0).await?;
         ensure!(refused.problem(413)?.code == "code-too-large");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_accepts_a_statement_of_the_maximum_length() -> Result<()> {
+    let stub = stub().await?;
+    // Quotes double the length in JSON, because they are escaped.
+    check_code_limit(&three_nodes(&stub).start().await?, &['"']).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_statements_of_the_maximum_length_reach_every_node() -> Result<()> {
+    let stub = stub().await?;
+    let mut cluster = three_nodes(&stub).start().await?;
+    check_code_limit(&cluster, &['x', '\u{e9}', '"']).await?;
 
     // A node that has missed log entries gets several of these long statements in one message.
     let leader = cluster.leader().await?;

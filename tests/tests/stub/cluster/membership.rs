@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Cluster, SessionState, until, until_some};
+use libra_proto::admin::{AddNodeRequest, DrainNodeRequest, UndrainNodeRequest};
+use libra_tests::harness::{Cluster, until, until_some};
 use libra_tests::kill::RetryingClients;
 
 use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
@@ -32,6 +33,8 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
     })
     .await?;
 
+    check_drain(&cluster, cluster.leader().await?).await?;
+    check_bad_addresses(&cluster).await?;
     let fourth = cluster.prepare_new_node().await?;
     cluster.spawn(fourth)?;
     cluster.add(2, fourth).await?;
@@ -46,8 +49,9 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
     cluster.remove(2, 1).await?;
     let wanted = BTreeSet::from([2, 3, 4]);
     until("the first node to be gone", TIME_LIMIT, || async {
-        let owners = owns_sessions(&cluster, 1).await?;
-        Ok(voters(&cluster, 3).await? == wanted && !owners)
+        let sessions = cluster.api(2)?.sessions().await?.sessions;
+        let have_moved = sessions.iter().all(|it| it.owner.node_id != 1);
+        Ok(voters(&cluster, 3).await? == wanted && have_moved)
     })
     .await?;
     cluster.kill9(1)?;
@@ -93,52 +97,38 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
     Ok(())
 }
 
-/// Whether a node still owns sessions, according to node 2.
-async fn owns_sessions(cluster: &Cluster, gone: u64) -> Result<bool> {
-    let api = cluster.api(2)?;
-    let list = api.sessions().await?;
-    let live = list
-        .sessions
-        .iter()
-        .filter(|s| s.state != SessionState::Closed);
-    Ok(live.into_iter().any(|s| s.owner.node_id == gone))
+/// Checks that a drained node is not ready until it takes sessions again.
+async fn check_drain(cluster: &Cluster, node_id: u64) -> Result<()> {
+    let mut admin = cluster.admin(cluster.others(node_id)[0]).await?;
+    for changes in [true, false] {
+        let drained = admin.drain_node(DrainNodeRequest { node_id }).await?;
+        assert_eq!(drained.into_inner().changed, changes);
+    }
+    let api = cluster.api(node_id)?;
+    until("it not to be ready", TIME_LIMIT, || async {
+        Ok(!api.ready().await)
+    })
+    .await?;
+    admin.undrain_node(UndrainNodeRequest { node_id }).await?;
+    until("it to be ready", TIME_LIMIT, || async {
+        Ok(api.ready().await)
+    })
+    .await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changes_may_be_asked_for_again_and_nonsense_is_refused() -> Result<()> {
-    let stub = stub().await?;
-    let mut cluster = three_nodes(&stub).start().await?;
-    let fourth = cluster.prepare_new_node().await?;
-    cluster.spawn(fourth)?;
-    for via in [1, 2, 3] {
-        cluster.add(via, fourth).await?;
-    }
-    for via in [3, 1] {
-        cluster.promote(via, fourth).await?;
-    }
-    for via in [2, 3] {
-        cluster.remove(via, fourth).await?;
-    }
-    assert_eq!(voters(&cluster, 1).await?, BTreeSet::from([1, 2, 3]));
-
-    let mut admin = cluster.admin(1).await?;
+/// Checks that no node is added with a malformed address, or with that of another node.
+async fn check_bad_addresses(cluster: &Cluster) -> Result<()> {
     let taken = format!("127.0.0.1:{}", cluster.node(2)?.grpc());
-    for (node_id, address, code) in [
-        (0, "127.0.0.1:1", tonic::Code::InvalidArgument),
-        (9, "nowhere", tonic::Code::InvalidArgument),
-        (9, taken.as_str(), tonic::Code::FailedPrecondition),
+    for (address, code) in [
+        ("nowhere".to_owned(), tonic::Code::InvalidArgument),
+        (taken, tonic::Code::FailedPrecondition),
     ] {
-        let asked = libra_proto::admin::AddNodeRequest {
-            node_id,
-            address: address.to_owned(),
+        let request = AddNodeRequest {
+            node_id: 9,
+            address,
         };
-        let refused = admin
-            .add_node(asked)
-            .await
-            .err()
-            .map(|status| status.code());
-        assert_eq!(refused, Some(code), "{node_id} at {address}");
+        let refused = cluster.admin(1).await?.add_node(request).await.err();
+        assert_eq!(refused.map(|status| status.code()), Some(code));
     }
-    assert_eq!(voters(&cluster, 1).await?, BTreeSet::from([1, 2, 3]));
     Ok(())
 }

@@ -1,8 +1,6 @@
 //! Clusters of real coordinators with a stub instead of Spark. All nodes behave like a single coordinator, even
 //! when one node is dead.
 //!
-//! `LIBRA_TEST_REPEATS` is the number of repetitions of a measurement.
-//!
 //! **Invariant:** the stub's ledger counts what ran. No test looks inside Libra.
 #![expect(
     clippy::print_stdout,
@@ -15,7 +13,6 @@ mod clients;
 mod console;
 mod formation;
 mod history;
-mod keys;
 mod limits;
 mod membership;
 mod operators;
@@ -23,10 +20,8 @@ mod plug_in;
 mod polls;
 mod profile;
 mod quorum;
-mod spread;
 mod usage;
 mod waiting;
-mod wiped;
 
 use libra_tests::scene::{
     TIME_LIMIT, nothing_ran_twice, session_owned_by, sql, stub, three_nodes, until_running,

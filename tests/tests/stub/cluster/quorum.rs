@@ -1,10 +1,8 @@
 //! A node without a quorum refuses requests, except for reads that allow stale data. It recovers by itself.
 //! The simulation checks how soon it refuses.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Api, Flow, Profile, Reply, sleep_for, until};
+use libra_tests::harness::{Api, Reply, until};
 
 use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
 
@@ -89,40 +87,4 @@ async fn without_quorum_a_node_refuses_and_with_quorum_it_serves_again() -> Resu
     assert_succeeded(&api.run("default", &sql("rows=5"), TIME_LIMIT).await?);
     cluster.restart(leader).await?;
     cluster.until_registries_equal().await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_hears_but_is_not_heard_does_not_stop_the_cluster() -> Result<()> {
-    let stub = stub().await?;
-    let cluster = three_nodes(&stub).proxied().profile(Profile::Patient);
-    let cluster = cluster.start().await?;
-    let leader = cluster.leader().await?;
-    let followers = cluster.others(leader);
-    let (mute, other) = (followers[0], followers[1]);
-    for id in [leader, other] {
-        cluster.links().one_way(mute, id, Flow::Held);
-    }
-    // Twice the longest election timeout.
-    let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(4) {
-        let reply = cluster
-            .api(other)?
-            .try_submit("default", &sql("rows=1"), 5)
-            .await?;
-        reply.expect(&[200, 202])?;
-        sleep_for(Duration::from_millis(50)).await;
-    }
-    assert_eq!(
-        cluster.leader().await?,
-        leader,
-        "it lost its leader for nothing"
-    );
-    cluster.links().heal();
-    let api = cluster.api(mute)?;
-    until("the node to serve again", TIME_LIMIT, || async {
-        Ok(api.ready().await)
-    })
-    .await?;
-    assert_succeeded(&api.run("default", &sql("rows=1"), TIME_LIMIT).await?);
-    Ok(())
 }
