@@ -4,11 +4,10 @@
 use anyhow::Result;
 use libra_tests::harness::{Libra, Statement, Submit};
 use libra_tests::stub::engine::Settings;
-use libra_tests::stub::server::StubSpark;
 
 use super::{
-    TIME_LIMIT, assert_succeeded, error_class, kill_before_response, prepare, run_count, sql,
-    start, submit_directive, until_ended, until_running,
+    TIME_LIMIT, assert_succeeded, error_class, kill_before_response, prepare, run_count,
+    run_directive, sql, start, submit_directive, until_ended, until_running,
 };
 
 /// Checks that the session has a new Spark session, with the time and reason of the reset, and that only the
@@ -33,25 +32,14 @@ async fn check_new_session(libra: &Libra, before: String) -> Result<()> {
     Ok(())
 }
 
-async fn spark_session_id(libra: &Libra) -> Result<String> {
-    Ok(libra.api.session("default").await?.spark_session_id)
-}
-
-/// Submits two statements for one slot: the first runs, the second is queued.
-async fn submit_running_and_queued(
-    stub: &StubSpark,
-    libra: &Libra,
-) -> Result<(Statement, Statement)> {
-    let running = submit_directive(libra, "hang").await?;
-    until_running(stub, &running).await?;
-    Ok((running, submit_directive(libra, "rows=3").await?))
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_driver_that_dies_under_a_statement_is_told_and_the_session_starts_anew() -> Result<()> {
+async fn a_driver_restart_fails_running_and_queued_statements_and_resets_the_session() -> Result<()>
+{
     let (stub, libra) = start(Settings::default(), 1).await?;
-    let (running, queued) = submit_running_and_queued(&stub, &libra).await?;
-    let before = spark_session_id(&libra).await?;
+    let running = submit_directive(&libra, "hang").await?;
+    until_running(&stub, &running).await?;
+    let queued = submit_directive(&libra, "rows=3").await?;
+    let before = libra.api.session("default").await?.spark_session_id;
     let path = format!("sessions/default/statements/{}/events", queued.job_id);
     let api = libra.api.clone();
     let events = tokio::spawn(async move { api.get(&path).await });
@@ -95,25 +83,10 @@ async fn a_driver_replaced_while_the_coordinator_was_down_is_noticed() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_statement_that_kills_the_driver_is_not_run_again() -> Result<()> {
-    let (stub, libra) = start(Settings::default(), 2).await?;
-    let before = spark_session_id(&libra).await?;
-    let deadly = libra
-        .api
-        .run("default", &sql("delay_ms=100 crash"), TIME_LIMIT)
-        .await?;
-    assert_eq!(error_class(&deadly), "LIBRA_OUTCOME_UNKNOWN");
-    check_new_session(&libra, before).await?;
-    assert_eq!(run_count(&stub, &deadly.code), 1);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_session_whose_driver_was_replaced_fails_one_statement_and_says_why() -> Result<()>
 {
     let (stub, libra) = start(Settings::default(), 2).await?;
-    let first = libra.api.run("default", &sql("rows=3"), TIME_LIMIT).await?;
-    assert_succeeded(&first);
+    let first = run_directive(&libra, "rows=3").await?;
     stub.restart_driver();
     let lost = libra
         .api

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use libra_tests::stub::engine::Settings;
 
-use super::{TIME_LIMIT, assert_succeeded, sleep_for, sql, start};
+use super::{run_directive, sleep_for, start};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_session_outlives_sparks_own_timeout() -> Result<()> {
@@ -15,11 +15,9 @@ async fn an_idle_session_outlives_sparks_own_timeout() -> Result<()> {
         ..Settings::default()
     };
     let (_stub, libra) = start(impatient, 2).await?;
-    let first = libra.api.run("default", &sql("rows=3"), TIME_LIMIT).await?;
-    assert_succeeded(&first);
+    let first = run_directive(&libra, "rows=3").await?;
     sleep_for(Duration::from_secs(5)).await;
-    let second = libra.api.run("default", &sql("rows=3"), TIME_LIMIT).await?;
-    assert_succeeded(&second);
+    let second = run_directive(&libra, "rows=3").await?;
     assert_eq!(second.spark_session_id, first.spark_session_id);
     assert!(libra.api.session("default").await?.resets.is_empty());
     Ok(())

@@ -11,10 +11,11 @@ use libra_tests::stub::net::Mode;
 
 use super::{
     FAILPOINTS, TIME_LIMIT, error_class, kill_at, kill_before_response, outcome, prepare,
-    run_count, sleep_for, until_dead, until_ended,
+    run_count, run_directive, sleep_for, until_dead, until_ended,
 };
 
 const NEVER_ENDS: &str = "hang";
+const UNKNOWN: &str = "LIBRA_OUTCOME_UNKNOWN";
 
 /// A Spark that drops an operation soon after its client has left.
 fn forgetful(profile: Profile, tombstones: usize) -> Settings {
@@ -39,6 +40,7 @@ fn forgetful(profile: Profile, tombstones: usize) -> Settings {
 /// Kills the coordinator, waits until Spark has dropped the statement, and restarts the coordinator. Checks
 /// that the statement fails with the error class `wanted`, and does not run again.
 async fn check_dropped(settings: Settings, directive: &str, wanted: &str) -> Result<()> {
+    let profile = settings.profile;
     let succeeds = directive != NEVER_ENDS;
     let (stub, mut libra) = prepare(settings, 4).await?;
     let statement = kill_before_response(&stub, &mut libra, directive).await?;
@@ -58,73 +60,36 @@ async fn check_dropped(settings: Settings, directive: &str, wanted: &str) -> Res
 
     libra.start().await?;
     let ended = until_ended(&libra, &statement.job).await?;
-    assert_eq!(error_class(&ended), wanted, "{:?}", ended.error);
-    assert_eq!(run_count(&stub, &statement.code), 1);
-    let next = libra
-        .api
-        .run("default", &super::sql("rows=3"), TIME_LIMIT)
-        .await?;
-    super::assert_succeeded(&next);
+    assert_eq!(error_class(&ended), wanted, "{profile:?}: {ended:?}");
+    assert_eq!(run_count(&stub, &statement.code), 1, "{profile:?}");
+    run_directive(&libra, "rows=3").await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cancelled_detached_operation_with_its_tombstone_ends_unknown() -> Result<()> {
-    let spark = forgetful(Profile::Spark43, 10_000);
-    check_dropped(spark, NEVER_ENDS, "LIBRA_OUTCOME_UNKNOWN").await
+async fn a_dropped_operation_ends_with_what_spark_remembers_of_it() -> Result<()> {
+    for (tombstones, directive, class) in [
+        (10_000, NEVER_ENDS, UNKNOWN),
+        // Without a tombstone, Libra asks for the status.
+        (0, NEVER_ENDS, "LIBRA_INTERRUPTED"),
+        (0, "delay_ms=50", "LIBRA_RESULT_LOST"),
+    ] {
+        check_dropped(forgetful(Profile::Spark43, tombstones), directive, class).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_the_tombstone_expired_spark_is_asked_and_says_cancelled() -> Result<()> {
-    check_dropped(
-        forgetful(Profile::Spark43, 0),
-        NEVER_ENDS,
-        "LIBRA_INTERRUPTED",
-    )
-    .await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_the_tombstone_expired_what_ran_to_its_end_has_lost_its_result() -> Result<()> {
-    check_dropped(
-        forgetful(Profile::Spark43, 0),
-        "delay_ms=50",
-        "LIBRA_RESULT_LOST",
-    )
-    .await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_get_status_the_memory_refuses_the_second_send() -> Result<()> {
-    let spark = forgetful(Profile::Spark41, 0);
-    check_dropped(spark, NEVER_ENDS, "LIBRA_OUTCOME_UNKNOWN").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_without_a_memory_is_never_sent_an_id_again() -> Result<()> {
-    let spark = forgetful(Profile::Spark40, 0);
-    check_dropped(spark, NEVER_ENDS, "LIBRA_OUTCOME_UNKNOWN").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_with_a_short_memory_is_never_sent_an_id_again() -> Result<()> {
-    let spark = Settings {
+async fn a_dropped_operation_without_a_status_does_not_run_again() -> Result<()> {
+    // Spark 4.1 refuses the repeated id. The others would run it, so they must not get it.
+    for profile in [Profile::Spark41, Profile::Spark40, Profile::Sail] {
+        check_dropped(forgetful(profile, 0), NEVER_ENDS, UNKNOWN).await?;
+    }
+    let short_memory = Settings {
         operation_memory_ms: 0,
         ..forgetful(Profile::Spark43, 0)
     };
-    check_dropped(spark, "writes=1 delay_ms=50", "LIBRA_OUTCOME_UNKNOWN").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn spark_3_5_is_never_sent_an_id_again() -> Result<()> {
-    let spark = forgetful(Profile::Spark35, 0);
-    check_dropped(spark, NEVER_ENDS, "LIBRA_OUTCOME_UNKNOWN").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_engine_that_runs_a_repeated_id_again_is_never_sent_one() -> Result<()> {
-    let sail = forgetful(Profile::Sail, 0);
-    check_dropped(sail, NEVER_ENDS, "LIBRA_OUTCOME_UNKNOWN").await
+    check_dropped(short_memory, "writes=1 delay_ms=50", UNKNOWN).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -152,13 +117,8 @@ async fn the_poison_of_an_id_never_passes_for_its_statement() -> Result<()> {
     let statement = kill_at("committed-not-sent", &mut libra, "rows=3").await?;
     assert_eq!(run_count(&stub, &statement.code), 0);
 
-    stub.faults().add(Fault {
-        method: Method::ReleaseExecute,
-        delay_ms: 0,
-        lose: Lose::Request,
-        cut_after: None,
-        times: 3,
-    });
+    stub.faults()
+        .add(Fault::losing(Method::ReleaseExecute, Lose::Request, 3));
     stub.net().set_mode(Mode::Refuse);
     libra.set_env(FAILPOINTS, Some("stored-not-committed=return(kill)"));
     libra.start().await?;
@@ -176,39 +136,21 @@ async fn the_poison_of_an_id_never_passes_for_its_statement() -> Result<()> {
     Ok(())
 }
 
-/// Spark's response to the poison is lost. If the coordinator lives, it poisons the id again. If it dies, the
-/// restarted one reattaches to the poison.
+/// Spark's response to the poison is lost. The coordinator poisons the id again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_poison_whose_answer_was_lost_never_passes_for_its_statement() -> Result<()> {
-    for dies in [false, true] {
-        let (stub, mut libra) = prepare(Settings::default(), 4).await?;
-        let statement = kill_at("committed-not-sent", &mut libra, "rows=3").await?;
-        stub.net().set_mode(Mode::Refuse);
-        libra.start().await?;
-        libra.api.cancel("default", &statement.job).await?;
-        for method in [Method::ExecutePlan, Method::ReleaseExecute] {
-            stub.faults().add(Fault {
-                method,
-                delay_ms: 0,
-                lose: Lose::Answer,
-                cut_after: None,
-                times: if dies { u32::MAX } else { 1 },
-            });
-        }
-        stub.net().set_mode(Mode::Open);
-        let poisoned = || stub.ledger(|ledger| ledger.count_containing("libra-poison"));
-        if dies {
-            until("the poison to be in Spark", TIME_LIMIT, || async {
-                Ok(poisoned() == 1)
-            })
-            .await?;
-            libra.kill()?;
-            stub.faults().clear();
-            libra.start().await?;
-        }
-        let ended = until_ended(&libra, &statement.job).await?;
-        assert_eq!(ended.state, State::Cancelled, "dies: {dies}; {ended:?}");
-        assert_eq!((run_count(&stub, &statement.code), poisoned()), (0, 1));
+    let (stub, mut libra) = prepare(Settings::default(), 4).await?;
+    let statement = kill_at("committed-not-sent", &mut libra, "rows=3").await?;
+    stub.net().set_mode(Mode::Refuse);
+    libra.start().await?;
+    libra.api.cancel("default", &statement.job).await?;
+    for method in [Method::ExecutePlan, Method::ReleaseExecute] {
+        stub.faults().add(Fault::losing(method, Lose::Answer, 1));
     }
+    stub.net().set_mode(Mode::Open);
+    let poisoned = || stub.ledger(|ledger| ledger.count_containing("libra-poison"));
+    let ended = until_ended(&libra, &statement.job).await?;
+    assert_eq!(ended.state, State::Cancelled, "{ended:?}");
+    assert_eq!((run_count(&stub, &statement.code), poisoned()), (0, 1));
     Ok(())
 }

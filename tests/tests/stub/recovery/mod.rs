@@ -44,6 +44,16 @@ async fn submit_directive(libra: &Libra, directive: &str) -> Result<Statement> {
     libra.api.submit("default", &sql(directive)).await
 }
 
+/// Runs a statement, and checks that it succeeds.
+async fn run_directive(libra: &Libra, directive: &str) -> Result<Statement> {
+    let ended = libra
+        .api
+        .run("default", &sql(directive), TIME_LIMIT)
+        .await?;
+    assert_succeeded(&ended);
+    Ok(ended)
+}
+
 /// First statement of a coordinator, during which a fail point killed the coordinator.
 struct FirstStatement {
     job: String,

@@ -13,26 +13,23 @@ use super::{
     submit_directive, until_ended, until_reconnecting, until_running, until_sent,
 };
 
-fn fault(method: Method) -> Fault {
-    Fault {
-        method,
-        delay_ms: 0,
-        lose: Lose::Nothing,
-        cut_after: None,
-        times: 1,
-    }
+/// The next `ExecutePlan` suffers this loss.
+fn losing(lose: Lose) -> Fault {
+    Fault::losing(Method::ExecutePlan, lose, 1)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reset_and_silent_connection_shows_reconnecting_until_it_heals() -> Result<()> {
+async fn a_statement_reconnects_after_a_short_refusal_or_silence() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
-    let statement = submit_directive(&libra, "rows=3 delay_ms=6000").await?;
+    let statement = submit_directive(&libra, "rows=3 delay_ms=8000").await?;
     until_running(&stub, &statement).await?;
-    stub.net().set_mode(Mode::BlackHole);
-    stub.net().reset_connections();
-    until_reconnecting(&libra, &statement, true).await?;
-    stub.net().set_mode(Mode::Open);
-    until_reconnecting(&libra, &statement, false).await?;
+    for mode in [Mode::Refuse, Mode::BlackHole] {
+        stub.net().set_mode(mode);
+        stub.net().reset_connections();
+        until_reconnecting(&libra, &statement, true).await?;
+        stub.net().set_mode(Mode::Open);
+        until_reconnecting(&libra, &statement, false).await?;
+    }
     assert_succeeded(&until_ended(&libra, &statement.job_id).await?);
     assert_eq!(run_count(&stub, &statement.code), 1);
     Ok(())
@@ -53,36 +50,17 @@ async fn a_connection_that_falls_silent_is_noticed_and_the_statement_goes_on() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_answer_is_waited_for() -> Result<()> {
+async fn a_statement_runs_once_if_its_call_is_lost_slow_or_cut() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
-    stub.faults().add(Fault {
+    let slow = Fault {
         delay_ms: 4_000,
-        ..fault(Method::ExecutePlan)
-    });
-    let statement = submit_directive(&libra, "rows=3").await?;
-    until_sent(&libra, &statement).await?;
-    assert_eq!(
-        run_count(&stub, &statement.code),
-        0,
-        "the answer was not slow"
-    );
-    assert_succeeded(&until_ended(&libra, &statement.job_id).await?);
-    assert_eq!(run_count(&stub, &statement.code), 1);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_request_a_lost_answer_and_a_cut_stream_make_one_run() -> Result<()> {
-    let (stub, libra) = start(Settings::default(), 2).await?;
-    let lost = |lose| Fault {
-        lose,
-        ..fault(Method::ExecutePlan)
+        ..losing(Lose::Nothing)
     };
     let cut = Fault {
         cut_after: Some(5),
-        ..fault(Method::ExecutePlan)
+        ..losing(Lose::Nothing)
     };
-    for fault in [lost(Lose::Request), lost(Lose::Answer), cut] {
+    for fault in [losing(Lose::Request), losing(Lose::Answer), slow, cut] {
         stub.faults().add(fault.clone());
         let statement = submit_directive(&libra, "rows=5000 batch_rows=500").await?;
         let ended = until_ended(&libra, &statement.job_id).await?;
@@ -95,11 +73,11 @@ async fn a_lost_request_a_lost_answer_and_a_cut_stream_make_one_run() -> Result<
 
 /// The request of the killed coordinator reaches Spark after the restarted one has sent the same request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_that_comes_late_from_the_dead_runs_nothing() -> Result<()> {
+async fn a_late_request_of_a_killed_coordinator_runs_nothing() -> Result<()> {
     let (stub, mut libra) = start(Settings::default(), 2).await?;
     stub.faults().add(Fault {
         delay_ms: 6_000,
-        ..fault(Method::ExecutePlan)
+        ..losing(Lose::Nothing)
     });
     let statement = submit_directive(&libra, "rows=3 delay_ms=8000").await?;
     until_sent(&libra, &statement).await?;
@@ -148,20 +126,6 @@ async fn a_spark_that_refuses_for_3_s_is_gone_and_the_slot_comes_back_with_it() 
     );
     let session = libra.api.session("default").await?;
     assert!(session.resets.is_empty(), "the same driver: {session:?}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refused_connection_of_less_than_3_s_changes_nothing() -> Result<()> {
-    let (stub, libra) = start(Settings::default(), 1).await?;
-    let statement = submit_directive(&libra, "rows=3 delay_ms=5000").await?;
-    until_running(&stub, &statement).await?;
-    stub.net().set_mode(Mode::Refuse);
-    stub.net().reset_connections();
-    until_reconnecting(&libra, &statement, true).await?;
-    stub.net().set_mode(Mode::Open);
-    assert_succeeded(&until_ended(&libra, &statement.job_id).await?);
-    assert_eq!(run_count(&stub, &statement.code), 1);
     Ok(())
 }
 

@@ -9,9 +9,9 @@ use libra_tests::stub::faults::{Fault, Lose, Method};
 use libra_tests::stub::server::StubSpark;
 use tonic::Code;
 
-use super::{TIME_LIMIT, until_running};
 use super::{
-    assert_succeeded, error_class, outcome, run_count, start, submit_directive, until, until_ended,
+    TIME_LIMIT, error_class, outcome, run_count, run_directive, start, submit_directive, until,
+    until_ended, until_running,
 };
 
 /// Time limit until a statement with a permanent fault fails. Retries would take longer.
@@ -49,9 +49,7 @@ async fn a_cell_larger_than_a_message_is_a_result_like_any_other() -> Result<()>
             cut_after: Some(cut_after),
             times: 1,
         });
-        let statement = submit_directive(&libra, "rows=3 row_bytes=5000000 batch_rows=1").await?;
-        let statement = until_ended(&libra, &statement.job_id).await?;
-        assert_succeeded(&statement);
+        let statement = run_directive(&libra, "rows=3 row_bytes=5000000 batch_rows=1").await?;
         assert_eq!(run_count(&stub, &statement.code), 1);
         let csv = libra.api.csv(&statement.job_id).await?;
         let lengths: Vec<usize> = csv.lines().map(str::len).collect();
@@ -74,30 +72,24 @@ async fn a_message_over_the_limit_fails_with_size_and_limit() -> Result<()> {
     assert!(message.contains("the limit is: 1048576 bytes"), "{message}");
     assert!(message.contains("found 2000"), "{message}");
     // The only slot is free again.
-    let next = submit_directive(&libra, "rows=1").await?;
-    assert_succeeded(&until_ended(&libra, &next.job_id).await?);
+    run_directive(&libra, "rows=1").await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_credentials_fail_with_their_reason() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 1).await?;
-    assert_succeeded(
-        &until_ended(&libra, &submit_directive(&libra, "rows=1").await?.job_id).await?,
-    );
-    let refuse = |method, code| Fault {
-        method,
-        delay_ms: 0,
-        lose: Lose::Refused(code),
-        cut_after: None,
-        times: u32::MAX,
-    };
+    run_directive(&libra, "rows=1").await?;
     for code in [
         Code::Unauthenticated,
         Code::PermissionDenied,
         Code::Unimplemented,
     ] {
-        stub.faults().add(refuse(Method::ExecutePlan, code as i32));
+        stub.faults().add(Fault::losing(
+            Method::ExecutePlan,
+            Lose::Refused(code as i32),
+            u32::MAX,
+        ));
         let statement = submit_directive(&libra, "rows=1").await?;
         let failed = libra
             .api
@@ -109,25 +101,21 @@ async fn refused_credentials_fail_with_their_reason() -> Result<()> {
         assert_eq!(run_count(&stub, &statement.code), 0);
         stub.faults().clear();
     }
-    assert_succeeded(
-        &until_ended(&libra, &submit_directive(&libra, "rows=1").await?.job_id).await?,
-    );
+    run_directive(&libra, "rows=1").await?;
     Ok(())
 }
 
 /// The connection of a running statement breaks, and each attempt to reattach fails with the same error.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_same_answer_each_time_is_not_waited_out() -> Result<()> {
+async fn a_reattach_that_always_fails_ends_the_statement() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 1).await?;
     let statement = submit_directive(&libra, "rows=1 hang").await?;
     until_running(&stub, &statement).await?;
-    stub.faults().add(Fault {
-        method: Method::ReattachExecute,
-        delay_ms: 0,
-        lose: Lose::Refused(Code::Internal as i32),
-        cut_after: None,
-        times: u32::MAX,
-    });
+    stub.faults().add(Fault::losing(
+        Method::ReattachExecute,
+        Lose::Refused(Code::Internal as i32),
+        u32::MAX,
+    ));
     stub.net().reset_connections();
     let failed = until_ended(&libra, &statement.job_id).await?;
     assert_eq!(error_class(&failed), "LIBRA_OUTCOME_UNKNOWN");
@@ -140,8 +128,6 @@ async fn the_same_answer_each_time_is_not_waited_out() -> Result<()> {
     })
     .await?;
     stub.faults().clear();
-    assert_succeeded(
-        &until_ended(&libra, &submit_directive(&libra, "rows=1").await?.job_id).await?,
-    );
+    run_directive(&libra, "rows=1").await?;
     Ok(())
 }

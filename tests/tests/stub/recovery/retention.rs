@@ -9,7 +9,7 @@ use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 use reqwest::Method;
 
-use super::{TIME_LIMIT, assert_succeeded, run_count, sql, start, until_ended};
+use super::{TIME_LIMIT, assert_succeeded, run_count, run_directive, sql, start, until_ended};
 
 /// Time limit for a clean-up, which runs every 30 s.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(50);
@@ -64,11 +64,7 @@ async fn what_retention_no_longer_keeps_goes_with_its_file_and_its_key() -> Resu
 
     let mut kept = Vec::new();
     for _ in 0..RETAINED_STATEMENTS {
-        let next = libra
-            .api
-            .run("default", &sql("rows=3 row_bytes=1000"), TIME_LIMIT)
-            .await?;
-        assert_succeeded(&next);
+        let next = run_directive(&libra, "rows=3 row_bytes=1000").await?;
         kept.push(next);
     }
     let path = format!("statements/{}/result", first.job_id);
@@ -102,12 +98,9 @@ async fn what_retention_no_longer_keeps_goes_with_its_file_and_its_key() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_result_file_of_no_statement_goes_and_others_stay() -> Result<()> {
+async fn only_orphaned_result_files_are_deleted() -> Result<()> {
     let (_stub, mut libra) = start(Settings::default(), 2).await?;
-    let kept = libra
-        .api
-        .run("default", &sql("rows=3 row_bytes=1000"), TIME_LIMIT)
-        .await?;
+    let kept = run_directive(&libra, "rows=3 row_bytes=1000").await?;
     libra.kill()?;
     let all = files(&libra.data_dir().join("results"));
     let file = all.first().context("no result file")?;
