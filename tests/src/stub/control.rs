@@ -8,9 +8,7 @@
 //! | `GET /state` | incarnation, open sessions, settings, network mode |
 //! | `PATCH /settings` | changes the settings named in the body |
 //! | `POST /restart` | kills the driver |
-//! | `POST /connections/reset` | resets every connection |
 //! | `PUT /net` | `{"mode": "open" \| "refuse" \| "black_hole"}` |
-//! | `POST /faults`, `DELETE /faults` | adds a [`Fault`], removes all faults |
 
 use std::io;
 use std::sync::Arc;
@@ -24,7 +22,6 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::engine::Execution;
-use super::faults::Fault;
 use super::net::Mode;
 use super::server::StubSpark;
 use super::shared::Shared;
@@ -51,9 +48,7 @@ pub async fn serve(stub: &StubSpark, listener: TcpListener) -> io::Result<()> {
         .route("/state", get(state))
         .route("/settings", patch(settings))
         .route("/restart", post(restart))
-        .route("/connections/reset", post(reset))
         .route("/net", put(net))
-        .route("/faults", post(add_fault).delete(clear_faults))
         .with_state(stub.shared().clone());
     axum::serve(listener, router).await
 }
@@ -115,22 +110,7 @@ async fn restart(State(shared): State<Arc<Shared>>) -> StatusCode {
     StatusCode::NO_CONTENT
 }
 
-async fn reset(State(shared): State<Arc<Shared>>) -> StatusCode {
-    shared.net.reset_connections();
-    StatusCode::NO_CONTENT
-}
-
 async fn net(State(shared): State<Arc<Shared>>, Json(request): Json<NetRequest>) -> StatusCode {
     shared.net.set_mode(request.mode);
-    StatusCode::NO_CONTENT
-}
-
-async fn add_fault(State(shared): State<Arc<Shared>>, Json(fault): Json<Fault>) -> StatusCode {
-    shared.faults.add(fault);
-    StatusCode::NO_CONTENT
-}
-
-async fn clear_faults(State(shared): State<Arc<Shared>>) -> StatusCode {
-    shared.faults.clear();
     StatusCode::NO_CONTENT
 }

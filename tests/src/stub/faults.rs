@@ -2,11 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use serde::{Deserialize, Serialize};
-
 /// A call of Spark Connect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
     /// `ExecutePlan`.
     ExecutePlan,
@@ -29,11 +26,9 @@ pub enum Method {
 }
 
 /// What is lost of a call.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lose {
     /// Nothing.
-    #[default]
     Nothing,
     /// The request. It has no effect, and the client gets UNAVAILABLE.
     Request,
@@ -44,26 +39,17 @@ pub enum Lose {
 }
 
 /// A fault of the next calls of one method.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
     pub method: Method,
     /// Delay of the requests, in ms. They arrive even if the client has disconnected.
-    #[serde(default)]
     pub delay_ms: u64,
     /// What is lost of each call.
-    #[serde(default)]
     pub lose: Lose,
     /// The stream breaks with UNAVAILABLE after this many responses. `None` = never.
-    #[serde(default)]
     pub cut_after: Option<u64>,
     /// Number of affected calls.
-    #[serde(default = "once")]
     pub times: u32,
-}
-
-fn once() -> u32 {
-    1
 }
 
 impl Fault {

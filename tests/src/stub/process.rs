@@ -7,14 +7,12 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
 use super::engine::{Execution, Settings};
-use super::faults::Fault;
 use super::net::Mode;
 use super::speakers::Turn;
 
@@ -137,15 +135,7 @@ impl StubProcess {
     /// # Errors
     /// If the control port does not respond.
     pub async fn restart_driver(&self) -> Result<()> {
-        self.post("/restart", &json!({})).await
-    }
-
-    /// Resets every connection.
-    ///
-    /// # Errors
-    /// If the control port does not respond.
-    pub async fn reset_connections(&self) -> Result<()> {
-        self.post("/connections/reset", &json!({})).await
+        send(self.http.post(format!("{}/restart", self.control))).await
     }
 
     /// Sets the state of the network.
@@ -155,23 +145,6 @@ impl StubProcess {
     pub async fn set_net(&self, mode: Mode) -> Result<()> {
         let url = format!("{}/net", self.control);
         send(self.http.put(url).json(&json!({ "mode": mode }))).await
-    }
-
-    /// Adds a fault of the next calls.
-    ///
-    /// # Errors
-    /// If the control port does not respond.
-    pub async fn add_fault(&self, fault: &Fault) -> Result<()> {
-        self.post("/faults", fault).await
-    }
-
-    /// Removes all faults.
-    ///
-    /// # Errors
-    /// If the control port does not respond.
-    pub async fn clear_faults(&self) -> Result<()> {
-        let url = format!("{}/faults", self.control);
-        send(self.http.delete(url)).await
     }
 
     /// Ends the process by closing its standard input.
@@ -192,10 +165,6 @@ impl StubProcess {
             .send()
             .await?;
         Ok(response.error_for_status()?.json().await?)
-    }
-
-    async fn post(&self, path: &str, body: &impl Serialize) -> Result<()> {
-        send(self.http.post(format!("{}{path}", self.control)).json(body)).await
     }
 }
 

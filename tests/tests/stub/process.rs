@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use libra_tests::stub::engine::Settings;
-use libra_tests::stub::faults::{Fault, Lose, Method};
 use libra_tests::stub::net::Mode;
 use libra_tests::stub::process::StubProcess;
 use serde_json::json;
@@ -29,15 +28,6 @@ async fn the_control_port_sets_what_it_is_told_and_refuses_the_rest() {
     assert_eq!(state["settings"]["retry_buffer_bytes"], 10 << 20);
     assert_eq!(state["net"], "black_hole");
     assert!(stub.configure(json!({"restart": 7})).await.is_err());
-    let fault = Fault {
-        method: Method::ExecutePlan,
-        delay_ms: 0,
-        lose: Lose::Answer,
-        cut_after: None,
-        times: 1,
-    };
-    stub.add_fault(&fault).await.unwrap();
-    stub.reset_connections().await.unwrap();
     assert!(stub.executions().await.unwrap().is_empty());
     assert!(stub.executions_of("none").await.unwrap().is_empty());
     stub.end().await.unwrap();

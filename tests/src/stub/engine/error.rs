@@ -145,19 +145,6 @@ impl SparkError {
         .with("index", &index.to_string())
     }
 
-    pub(super) fn orphaned(user_id: &str, session_id: &str, operation_id: &str) -> Self {
-        Self::of(
-            RUNTIME,
-            "SPARK_CONNECT_ILLEGAL_STATE.EXECUTION_STATE_OPERATION_ORPHANED",
-            &format!(
-                "Spark Connect encountered an illegal state condition. Operation \
-                 ExecuteKey({user_id},{session_id},{operation_id}) has been orphaned."
-            ),
-            "XXSC0",
-            &[],
-        )
-    }
-
     pub(super) fn operation_canceled() -> Self {
         Self::of(
             SQL,

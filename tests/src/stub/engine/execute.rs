@@ -113,11 +113,10 @@ impl Engine {
         };
         let seed = self.mint_random();
         let buffer = self.settings.retry_buffer_bytes;
-        let start = now.saturating_add(self.settings.start_delay_ms);
-        let operation = Operation::new(made, start, seed, buffer);
+        let operation = Operation::new(made, now, seed, buffer);
         self.operations.insert(no, operation);
         self.agenda
-            .insert((start, ScheduledEvent::OperationStarts(no)));
+            .insert((now, ScheduledEvent::OperationStarts(no)));
         if let Some(session) = self.sessions.get_mut(&key) {
             session.operations.insert(id, no);
         }
@@ -203,12 +202,6 @@ impl Engine {
         };
         if !operation.request.reattachable {
             return Err(self.fail(key, SparkError::not_reattachable()));
-        }
-        if now < operation.started {
-            let id = operation.request.id.clone();
-            self.remove_operation(now, no, false);
-            let error = SparkError::orphaned(&key.user_id, &key.session_id, &id);
-            return Err(self.fail(key, error));
         }
         let from = match last_response_id.map(|id| operation.position(id)) {
             None => 0,

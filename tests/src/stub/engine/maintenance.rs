@@ -52,12 +52,6 @@ fn future_events(
 }
 
 impl Engine {
-    /// Time of the next scheduled event.
-    #[must_use]
-    pub fn next_due(&self) -> Option<Millis> {
-        self.agenda.first().map(|(at, _)| *at)
-    }
-
     /// Runs all events that are due by `now`, in order.
     pub fn advance(&mut self, now: Millis) {
         while let Some((at, event)) = self.agenda.first().copied().filter(|(at, _)| *at <= now) {

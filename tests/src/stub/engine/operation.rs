@@ -90,7 +90,7 @@ impl Operation {
     /// Produces all responses that are due by `now`. With `progress`, a progress report follows the
     /// schema.
     pub(super) fn catch_up(&mut self, now: Millis, progress: bool) {
-        if self.ended.is_some() || now < self.started {
+        if self.ended.is_some() {
             return;
         }
         let script = self.request.script.clone();

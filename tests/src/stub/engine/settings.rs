@@ -93,10 +93,6 @@ pub struct Settings {
     pub spark_version: String,
     /// Additional duration of every statement, in ms.
     pub statement_delay_ms: Millis,
-    /// Time from a statement's arrival to the start of its thread, in ms. A second reader during
-    /// this time kills the operation, because Spark treats it as orphaned. Short but not 0 in a
-    /// real Spark.
-    pub start_delay_ms: Millis,
     /// Time during which the port refuses connections after the driver has died, in ms.
     pub restart_ms: Millis,
     /// Whether Libra's scheduler plug-in is installed, which can cancel the jobs of a command.
@@ -145,7 +141,6 @@ impl Default for Settings {
             closed_sessions: 1_000,
             spark_version: "4.3.0".into(),
             statement_delay_ms: 0,
-            start_delay_ms: 0,
             restart_ms: 500,
             plug_in: true,
             keeps_state: false,

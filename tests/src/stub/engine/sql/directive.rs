@@ -15,14 +15,12 @@ struct Directive {
     answer_ms: Millis,
     batch_delay_ms: Millis,
     error: Option<String>,
-    message: String,
-    sqlstate: String,
     crash: bool,
     hang: bool,
 }
 
 const ALLOWED: &str = "rows=N, row_bytes=N, batch_rows=N, writes=N, plan_ms=N, delay_ms=N, \
-                       answer_ms=N, batch_delay_ms=N, error=CLASS, message=WORD, sqlstate=STATE, crash, hang";
+                       answer_ms=N, batch_delay_ms=N, error=CLASS, crash, hang";
 
 /// The script of a statement that begins with a directive. `None` for other statements.
 pub(super) fn script(sql: &str) -> Option<Script> {
@@ -46,8 +44,6 @@ fn parse(body: &str) -> Result<Directive, SparkError> {
         answer_ms: 0,
         batch_delay_ms: 0,
         error: None,
-        message: "asked for".into(),
-        sqlstate: "XXKST".into(),
         crash: false,
         hang: false,
     };
@@ -70,8 +66,6 @@ impl Directive {
             "delay_ms" => self.delay_ms = number(word, value)?,
             "batch_delay_ms" => self.batch_delay_ms = number(word, value)?,
             "error" => self.error = Some(value.into()),
-            "message" => self.message = value.into(),
-            "sqlstate" => self.sqlstate = value.into(),
             "crash" => self.crash = true,
             "hang" => self.hang = true,
             _ => return Err(bad(word)),
@@ -83,7 +77,7 @@ impl Directive {
         let ending = match self.error {
             _ if self.crash => Ending::DriverDies,
             _ if self.hang => Ending::Never,
-            Some(class) => Ending::Failure(SparkError::new(&class, &self.message, &self.sqlstate)),
+            Some(class) => Ending::Failure(SparkError::new(&class, "asked for", "XXKST")),
             None => Ending::Success,
         };
         let query = match self.writes {
