@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use libra_proto::types::{JobId, NodeId};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::scenarios::{Cut, cut, others};
 use super::world::{NODES, World};
@@ -63,8 +63,12 @@ pub(crate) async fn a_leader_transfer_to_an_unreachable_node_fails(world: World)
     let target = others(leader)[0];
     cut(&world, target, Cut::Both);
     let transfer = world.at(leader, move |inside| async move {
-        inside.raft.transfer_leader(NodeId(target)).await
+        let transfer = inside.raft.transfer_leader(NodeId(target));
+        timeout(Duration::from_secs(1), transfer).await
     });
-    ensure!(!matches!(transfer.await, Ok(Ok(_))), "node {target} leads");
+    ensure!(
+        !matches!(transfer.await?, Ok(Ok(()))),
+        "node {target} leads"
+    );
     world.until_registries_equal(&others(target)).await
 }

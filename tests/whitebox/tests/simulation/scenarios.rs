@@ -137,7 +137,7 @@ pub(crate) async fn a_write_that_spark_has_dropped_does_not_run_again_though_a_r
     for spark in world.sparks() {
         spark.configure(|it| {
             (it.sender_max_stream_ms, it.detached_timeout_ms) = (1_000, 1_000);
-            it.tombstones = 0;
+            (it.maintenance_interval_ms, it.tombstones) = (500, 0);
         });
     }
     let owner = others(leader)[0];
@@ -145,8 +145,8 @@ pub(crate) async fn a_write_that_spark_has_dropped_does_not_run_again_though_a_r
     let job = world.accepted(leader, &session, WRITE).await?;
     world.until_running(WRITE).await?;
     crash_replicas(&world, leader, job).await?;
-    // Spark looks for operations without a client every 30 s.
-    sleep(Duration::from_secs(35)).await;
+    // Spark ends the stream, and then drops the operation without a client.
+    sleep(A_WHILE).await;
     world.bounce(owner).await;
     let error = world
         .ends(owner, job)
