@@ -13,6 +13,7 @@ use axum::{Json, Router};
 use libra_api::{BatchDriverReport, BatchDriverResponse, DriverPhase, LogLength};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
+use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -28,6 +29,7 @@ const TERMINATED: i32 = 143;
 #[derive(Debug)]
 pub struct StubMaster {
     port: u16,
+    submissions: Shared,
     _tasks: JoinSet<()>,
 }
 
@@ -37,14 +39,26 @@ impl StubMaster {
     /// # Errors
     /// If no port is free.
     pub async fn start() -> Result<Self> {
+        Self::serve(Some(JoinSet::new())).await
+    }
+
+    /// Like [`Self::start`], for a test that plays the drivers itself.
+    pub async fn without_drivers() -> Result<Self> {
+        Self::serve(None).await
+    }
+
+    async fn serve(drivers: Option<JoinSet<()>>) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let port = listener.local_addr()?.port();
-        let drivers = Arc::new(tokio::sync::Mutex::new(JoinSet::new()));
+        let submissions = Arc::new(Mutex::new(Submissions {
+            drivers,
+            last_secret: None,
+        }));
         let router = Router::new()
             .route("/v1/submissions/create", post(create))
             .route("/v1/submissions/status/{id}", get(status))
             .route("/v1/submissions/kill/{id}", post(status))
-            .with_state(drivers);
+            .with_state(Arc::clone(&submissions));
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             // An error means that the listener has failed. The test then finds no driver.
@@ -52,8 +66,20 @@ impl StubMaster {
         });
         Ok(Self {
             port,
+            submissions,
             _tasks: tasks,
         })
+    }
+
+    /// Port of the submission server.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Secret of the driver that was submitted last.
+    pub async fn last_secret(&self) -> Option<String> {
+        self.submissions.lock().await.last_secret.clone()
     }
 
     /// Makes a coordinator run batches here.
@@ -66,15 +92,27 @@ impl StubMaster {
     }
 }
 
-type Drivers = Arc<tokio::sync::Mutex<JoinSet<()>>>;
+type Shared = Arc<Mutex<Submissions>>;
 
-async fn create(State(drivers): State<Drivers>, Json(order): Json<Value>) -> Json<Value> {
+#[derive(Debug)]
+struct Submissions {
+    /// `None` = no driver is started.
+    drivers: Option<JoinSet<()>>,
+    last_secret: Option<String>,
+}
+
+async fn create(State(shared): State<Shared>, Json(order): Json<Value>) -> Json<Value> {
     let id = Uuid::new_v4().to_string();
-    drivers.lock().await.spawn(async move {
-        if let Err(error) = drive(&order).await {
-            tracing::error!("a driver of the stub failed: {error:#}");
-        }
-    });
+    let mut submissions = shared.lock().await;
+    let secret = order["environmentVariables"][SECRET].as_str();
+    submissions.last_secret = secret.map(str::to_owned);
+    if let Some(drivers) = &mut submissions.drivers {
+        drivers.spawn(async move {
+            if let Err(error) = drive(&order).await {
+                tracing::error!("a driver of the stub failed: {error:#}");
+            }
+        });
+    }
     Json(json!({"action": "CreateSubmissionResponse", "success": true, "submissionId": id}))
 }
 

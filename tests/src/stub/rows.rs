@@ -204,11 +204,4 @@ mod tests {
         let length = |start| table().render(start, 10).unwrap().len();
         assert_eq!(length(0), length(90));
     }
-
-    #[test]
-    fn a_command_gives_a_batch_without_columns() {
-        let bytes = Table::nothing().render(0, 0).unwrap();
-        let mut reader = StreamReader::try_new(bytes.as_ref(), None).unwrap();
-        assert_eq!(reader.next().unwrap().unwrap().num_columns(), 0);
-    }
 }

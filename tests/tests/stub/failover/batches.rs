@@ -1,79 +1,16 @@
-//! Batches while leaders die. The test plays Spark's master and the drivers.
+//! Batches while leaders die. The test plays the drivers.
 //!
 //! **Invariant:** at most one driver is admitted, whoever is killed between the steps of a batch.
 
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use axum::extract::{Path, State};
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use libra_proto::types::PLUGIN_PROTOCOL;
 use libra_tests::harness::{Cluster, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
+use libra_tests::stub::master::StubMaster;
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
-
-/// The submission server of a Standalone master. All drivers that it was asked for count as running.
-#[derive(Clone, Default)]
-struct Master {
-    submissions: Arc<Mutex<Vec<Value>>>,
-}
-
-impl Master {
-    /// Starts the server. Returns it with its port.
-    async fn start() -> Result<(Self, u16)> {
-        let master = Self::default();
-        let routes = Router::new()
-            .route("/v1/submissions/create", post(create))
-            .route("/v1/submissions/status/{id}", get(status))
-            .route("/v1/submissions/kill/{id}", post(status))
-            .with_state(master.clone());
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let port = listener.local_addr()?.port();
-        tokio::spawn(async move { axum::serve(listener, routes).await });
-        Ok((master, port))
-    }
-
-    fn submissions(&self) -> Vec<Value> {
-        let submissions = self.submissions.lock();
-        submissions.unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// The secrets of all drivers of this batch, in the order of their submission.
-    fn secrets(&self, batch: &str) -> Vec<String> {
-        let all = self.submissions().into_iter();
-        let of_batch = all.filter(|it| it["appArgs"][0] == batch);
-        let secret = |it: Value| {
-            let secret = it["environmentVariables"]["SPARK_LIBRA_SECRET"].as_str();
-            secret.map(str::to_owned)
-        };
-        of_batch.filter_map(secret).collect()
-    }
-
-    async fn until_launched(&self, batch: &str) -> Result<String> {
-        until_some("a driver to be launched", TIME_LIMIT, || async {
-            Ok(self.secrets(batch).pop())
-        })
-        .await
-    }
-}
-
-async fn create(State(master): State<Master>, Json(submission): Json<Value>) -> Json<Value> {
-    let submissions = master.submissions.lock();
-    let mut submissions = submissions.unwrap_or_else(PoisonError::into_inner);
-    submissions.push(submission);
-    let id = format!("driver-{}", submissions.len());
-    Json(json!({ "action": "CreateSubmissionResponse", "success": true, "submissionId": id }))
-}
-
-async fn status(Path(id): Path<String>) -> Json<Value> {
-    Json(json!({
-        "action": "SubmissionStatusResponse", "success": true, "submissionId": id, "driverState": "RUNNING",
-    }))
-}
 
 /// Sends a report of a driver to the running nodes in turn, until one answers.
 async fn report(cluster: &Cluster, batch: &str, secret: &str, report: &Value) -> Result<Value> {
@@ -144,11 +81,12 @@ async fn submit(cluster: &Cluster, key: &str) -> Result<String> {
 async fn one_driver_is_admitted_though_the_leader_dies_between_all_steps() -> Result<()> {
     const LOG: &str = "line 1\nline 2\n";
     let stub = stub().await?;
-    let (master, port) = Master::start().await?;
+    let master = StubMaster::without_drivers().await?;
+    let last_secret = || async { Ok(master.last_secret().await) };
     let mut cluster = three_nodes(&stub)
         .set("libra.batches.master", "spark://127.0.0.1:7077")
         .set("spark.launch.jar", "http://127.0.0.1:1/none.jar")
-        .set("spark.launch.config.spark.master.rest.port", port)
+        .set("spark.launch.config.spark.master.rest.port", master.port())
         .start()
         .await?;
     let batch = submit(&cluster, "key").await?;
@@ -157,14 +95,14 @@ async fn one_driver_is_admitted_though_the_leader_dies_between_all_steps() -> Re
         submit(&cluster, "key").await? == batch,
         "the repeated request made another batch"
     );
-    let first = master.until_launched(&batch).await?;
+    let first = until_some("a launch", TIME_LIMIT, last_secret).await?;
     replace_leader(&mut cluster).await?;
 
     // The new leader may launch another driver. Then the secret of the first one is no longer valid.
     let starting = |driver: &str| json!({ "driver": driver, "phase": "starting", "protocol": PLUGIN_PROTOCOL });
     let (one, two) = (starting("one"), starting("two"));
     let (latest, driver) = until_some("a driver to be admitted", TIME_LIMIT, || async {
-        let latest = master.until_launched(&batch).await?;
+        let latest = master.last_secret().await.context("no launch")?;
         let (one, two) = tokio::try_join!(
             report(&cluster, &batch, &latest, &one),
             report(&cluster, &batch, &latest, &two),
