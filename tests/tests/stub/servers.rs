@@ -52,13 +52,8 @@ async fn until_running(api: &Api, session: &str, count: u64) -> Result<()> {
 #[tokio::test]
 async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> {
     let (stubs, [first, second]) = two_stubs(Settings::default()).await?;
-    let libra = Libra::on(&format!("{first},{second}"))
-        .set("libra.session.mode", "ISOLATED")
-        .start()
-        .await?;
+    let libra = start_isolated(&[&first, &second]).await?;
     let api = &libra.api;
-    until_server_state(api, &first, "UP").await?;
-    until_server_state(api, &second, "UP").await?;
 
     assert_eq!(server_of_new_session(api, "a", LONG_RUNNING).await?, first);
     until_running(api, "a", 1).await?;
@@ -68,11 +63,7 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
         "less runs"
     );
     until_running(api, "b", 1).await?;
-    api.submit(
-        "b",
-        &Submit::sql(format!("/* stub: {LONG_RUNNING} */ SELECT 2")),
-    )
-    .await?;
+    api.submit("b", &sql(LONG_RUNNING)).await?;
     until_running(api, "b", 2).await?;
     assert_eq!(
         server_of_new_session(api, "c", LONG_RUNNING).await?,
@@ -100,23 +91,42 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
     until_running(api, "g", 1).await
 }
 
-/// Runs `libra admin servers …` against a coordinator.
-async fn run_servers_command(coordinator: &Libra, arguments: &[&str]) -> Result<CommandOutput> {
-    let address = format!("127.0.0.1:{}", coordinator.grpc());
-    let before = ["admin", "--endpoint", &address, "servers"];
-    libra(&[&before, arguments].concat()).await
+/// Runs `libra admin LINE` against a coordinator, and checks its exit code.
+async fn admin(coordinator: &Libra, line: &str, exit_code: i32) -> Result<CommandOutput> {
+    let line = format!("admin --endpoint 127.0.0.1:{} {line}", coordinator.grpc());
+    libra(&line.split(' ').collect::<Vec<_>>())
+        .await?
+        .expect(exit_code)
+}
+
+/// Adds a server, and waits until it is up.
+async fn add_server(coordinator: &Libra, server: &str) -> Result<()> {
+    admin(coordinator, &format!("servers add {server}"), 0).await?;
+    until_server_state(&coordinator.api, server, "UP").await
+}
+
+async fn drain_server(coordinator: &Libra, server: &str) -> Result<CommandOutput> {
+    admin(coordinator, &format!("servers drain {server}"), 0).await
+}
+
+/// Starts a coordinator in ISOLATED mode, and waits until its servers are up.
+async fn start_isolated(servers: &[&str]) -> Result<Libra> {
+    let libra = Libra::on(&servers.join(",")).set("libra.session.mode", "ISOLATED");
+    let libra = libra.start().await?;
+    for server in servers {
+        until_server_state(&libra.api, server, "UP").await?;
+    }
+    Ok(libra)
 }
 
 #[tokio::test]
 async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
-    let coordinator = Libra::on(&first).set("libra.session.mode", "ISOLATED");
-    let coordinator = coordinator.start().await?;
+    let coordinator = start_isolated(&[&first]).await?;
     let api = &coordinator.api;
     assert_eq!(server_of_new_session(api, "a", LONG_RUNNING).await?, first);
 
-    let add = ["add", &second, "--slots", "1"];
-    run_servers_command(&coordinator, &add).await?.expect(0)?;
+    admin(&coordinator, &format!("servers add {second} --slots 1"), 0).await?;
     until_server_state(api, &second, "UP").await?;
     assert_eq!(server_of_new_session(api, "b", LONG_RUNNING).await?, second);
     until_running(api, "b", 1).await?;
@@ -129,9 +139,7 @@ async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed
         "the server has one slot"
     );
 
-    run_servers_command(&coordinator, &["drain", &first])
-        .await?
-        .expect(0)?;
+    drain_server(&coordinator, &first).await?;
     for session in ["c", "d"] {
         assert_eq!(
             server_of_new_session(api, session, LONG_RUNNING).await?,
@@ -139,12 +147,9 @@ async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed
         );
     }
     until_running(api, "a", 1).await?;
-    let remove = ["remove", &first, "--yes"];
-    run_servers_command(&coordinator, &remove)
-        .await?
-        .expect(1)?;
-    let force = ["remove", &first, "--yes", "--force"];
-    run_servers_command(&coordinator, &force).await?.expect(0)?;
+    let remove = format!("servers remove {first} --yes");
+    admin(&coordinator, &remove, 1).await?;
+    admin(&coordinator, &format!("{remove} --force"), 0).await?;
     assert_eq!(api.session("a").await?.state, SessionState::Failed);
     Ok(())
 }
@@ -176,9 +181,7 @@ async fn a_pool_runs_on_the_addresses_of_its_group_with_its_sharing_level() -> R
         );
         assert_eq!(node.api.server_of(session).await?["id"], *address);
     }
-    let refused = run_servers_command(&node, &["add", &second])
-        .await?
-        .expect(2)?;
+    let refused = admin(&node, &format!("servers add {second}"), 2).await?;
     assert!(refused.err.contains("etl, which has"), "{refused:?}");
     Ok(())
 }
@@ -188,15 +191,11 @@ async fn the_shared_session_leaves_a_drained_server_when_it_is_idle() -> Result<
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let coordinator = Libra::on(&first).start().await?;
     let api = &coordinator.api;
-    let holds = Submit::sql(format!("/* stub: {LONG_RUNNING} */ SELECT 1"));
+    let holds = sql(LONG_RUNNING);
     let running = api.submit("default", &holds).await?;
     until_running(api, "default", 1).await?;
-    run_servers_command(&coordinator, &["add", &second])
-        .await?
-        .expect(0)?;
-    run_servers_command(&coordinator, &["drain", &first])
-        .await?
-        .expect(0)?;
+    add_server(&coordinator, &second).await?;
+    drain_server(&coordinator, &first).await?;
     assert_eq!(api.session("default").await?.server, first, "it is busy");
 
     api.cancel("default", &running.job_id).await?;
@@ -221,8 +220,7 @@ async fn sessions_leave_drained_servers_with_their_state_also_if_the_server_is_d
         ..Settings::default()
     };
     let (stubs, [first, second]) = two_stubs(settings).await?;
-    let coordinator = Libra::on(&first).set("libra.session.mode", "ISOLATED");
-    let coordinator = coordinator.start().await?;
+    let coordinator = start_isolated(&[&first]).await?;
     let api = &coordinator.api;
     let view = |text: &str| Submit::sql(format!("CREATE TEMP VIEW mine AS SELECT 7 /* {text} */"));
     api.run("small", &view(""), TIME_LIMIT).await?;
@@ -255,11 +253,8 @@ async fn sessions_leave_drained_servers_with_their_state_also_if_the_server_is_d
         .await
     };
 
-    run_servers_command(&coordinator, &["add", &second])
-        .await?
-        .expect(0)?;
-    let drained = run_servers_command(&coordinator, &["drain", &first]).await?;
-    let drained = drained.expect(0)?;
+    add_server(&coordinator, &second).await?;
+    let drained = drain_server(&coordinator, &first).await?;
     assert!(
         drained.out.contains("large") && !drained.out.contains("small"),
         "{drained:?}"
@@ -287,17 +282,13 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
     };
     let old = StubSpark::start(settings.clone()).await?;
     let (stubs, targets) = two_stubs(settings).await?;
-    let coordinator = Libra::on(&old.connection_string()).set("libra.session.mode", "ISOLATED");
-    let coordinator = coordinator.start().await?;
+    let coordinator = start_isolated(&[&old.connection_string()]).await?;
     let api = &coordinator.api;
     for number in 0..8 {
         api.run(&format!("s{number}"), &sql(""), TIME_LIMIT).await?;
     }
     for (stub, target) in stubs.iter().zip(&targets) {
-        run_servers_command(&coordinator, &["add", target])
-            .await?
-            .expect(0)?;
-        until_server_state(api, target, "UP").await?;
+        add_server(&coordinator, target).await?;
         // A session opens with this call, so each restore takes a while.
         stub.faults().add(Fault {
             method: Method::AnalyzePlan,
@@ -307,9 +298,7 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
             times: u32::MAX,
         });
     }
-    run_servers_command(&coordinator, &["drain", &old.connection_string()])
-        .await?
-        .expect(0)?;
+    drain_server(&coordinator, &old.connection_string()).await?;
     let spread = until_some("all sessions to move", TIME_LIMIT, || async {
         let listed: Value = api.get("sessions").await?.json(&[200])?;
         let sessions = listed["sessions"].as_array().context("no sessions")?;
@@ -351,16 +340,11 @@ async fn drain_under_a_busy_client(settings: Settings) -> Result<()> {
     .await?;
     let coordinator = Libra::on(&old).start().await?;
     let api = &coordinator.api;
-    run_servers_command(&coordinator, &["add", &next])
-        .await?
-        .expect(0)?;
-    until_server_state(api, &next, "UP").await?;
+    add_server(&coordinator, &next).await?;
     let is_drained = Cell::new(false);
     let drain = async {
         until_running(api, "default", 1).await?;
-        run_servers_command(&coordinator, &["drain", &old])
-            .await?
-            .expect(0)?;
+        drain_server(&coordinator, &old).await?;
         is_drained.set(true);
         anyhow::Ok(())
     };
@@ -417,13 +401,8 @@ async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> 
 #[tokio::test]
 async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> Result<()> {
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
-    let libra = Libra::on(&format!("{first},{second}"))
-        .set("libra.session.mode", "ISOLATED")
-        .start()
-        .await?;
+    let libra = start_isolated(&[&first, &second]).await?;
     let api = &libra.api;
-    until_server_state(api, &first, "UP").await?;
-    until_server_state(api, &second, "UP").await?;
     for (session, server) in [("a", &first), ("b", &second)] {
         assert_eq!(
             &server_of_new_session(api, session, LONG_RUNNING).await?,
@@ -439,10 +418,7 @@ async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> 
     let mut jobs = Vec::new();
     for (n, session) in ["a", "a", "a", "b", "b"].into_iter().enumerate() {
         let directive = if n == 0 { LONG_RUNNING } else { "delay_ms=50" };
-        let submit = Submit {
-            pool: Some("one".to_owned()),
-            ..Submit::sql(format!("/* stub: {directive} */ SELECT {n}"))
-        };
+        let submit = sql(directive).pool("one");
         jobs.push(api.submit(session, &submit).await?.job_id);
     }
     let waiting = api.statement(&jobs[3]).await?.waiting_for;
@@ -467,13 +443,7 @@ async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> 
 async fn status_names_the_limit_of_sessions_that_applies_in_shared_mode() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let node = Libra::on(&stub.connection_string()).start().await?;
-    let grpc = format!("127.0.0.1:{}", node.grpc());
-    let admin = async |line: &str| {
-        let words = ["admin", "--endpoint", &grpc].into_iter();
-        libra(&words.chain(line.split(' ')).collect::<Vec<_>>())
-            .await?
-            .expect(0)
-    };
+    let admin = async |line: &str| admin(&node, line, 0).await;
     let changed = admin("settings set session.max-sessions 50").await?.err;
     assert!(
         changed.contains("has no effect in SHARED mode"),
@@ -539,12 +509,6 @@ async fn a_waiting_session_moves_only_to_a_server_with_the_same_catalog() -> Res
         .set("libra.scheduler.slots", 1);
     let coordinator = coordinator.start().await?;
     let api = &coordinator.api;
-    let add = async |server: &str| {
-        run_servers_command(&coordinator, &["add", server])
-            .await?
-            .expect(0)?;
-        until_server_state(api, server, "UP").await
-    };
     let view = Submit::sql("CREATE TEMP VIEW mine AS SELECT 7");
     api.run("waiter", &view, TIME_LIMIT).await?;
     api.submit("holder", &sql(LONG_RUNNING)).await?;
@@ -554,8 +518,8 @@ async fn a_waiting_session_moves_only_to_a_server_with_the_same_catalog() -> Res
         .await?
         .job_id;
 
-    add(&different).await?;
-    add(&private).await?;
+    add_server(&coordinator, &different).await?;
+    add_server(&coordinator, &private).await?;
     // A move is due after one second.
     let waited: Statement = api
         .get(&format!("statements/{job}?wait=3"))
@@ -563,7 +527,7 @@ async fn a_waiting_session_moves_only_to_a_server_with_the_same_catalog() -> Res
         .json(&[200])?;
     assert_eq!(waited.state, State::Queued);
 
-    add(&equal).await?;
+    add_server(&coordinator, &equal).await?;
     assert_eq!(api.ended(&job, TIME_LIMIT).await?.state, State::Succeeded);
     assert_eq!(api.session("waiter").await?.server, equal);
     assert_eq!(api.session("holder").await?.server, full);
