@@ -15,8 +15,6 @@ pub enum Profile {
     /// Libra's defaults, for tests that measure times.
     #[default]
     Production,
-    /// Half of the defaults, for tests that form many clusters in a short time.
-    Fast,
     /// Several times the defaults, so that a node on a busy machine does not count as dead.
     Patient,
 }
@@ -25,11 +23,6 @@ impl Profile {
     fn settings(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Production => &[],
-            Self::Fast => &[
-                ("libra.cluster.heartbeat-ms", "50"),
-                ("libra.cluster.election-ms", "[150, 300]"),
-                ("libra.cluster.lease-ms", "600"),
-            ],
             Self::Patient => &[
                 ("libra.cluster.heartbeat-ms", "250"),
                 ("libra.cluster.election-ms", "[1000, 2000]"),

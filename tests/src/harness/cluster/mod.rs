@@ -22,8 +22,6 @@ use super::api::Api;
 use super::libra::Libra;
 use super::process::Signal;
 use super::proxy::Links;
-use super::wait::sleep_for;
-use crate::dice::Dice;
 use builder::Ports;
 
 /// Time limit for a node to be ready on a busy machine.
@@ -134,23 +132,6 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts all nodes in random order, with random pauses of at most `longest`. Returns the
-    /// order.
-    ///
-    /// # Errors
-    /// If one cannot be started.
-    pub async fn start_in_order(&mut self, seed: u64, longest: Duration) -> Result<Vec<u64>> {
-        let mut dice = Dice::new(seed, 0);
-        let mut order = self.ids();
-        dice.shuffle(&mut order);
-        let longest = u64::try_from(longest.as_millis())?;
-        for id in &order {
-            self.spawn(*id)?;
-            sleep_for(Duration::from_millis(dice.below(longest))).await;
-        }
-        Ok(order)
-    }
-
     /// Waits until every running node is ready.
     ///
     /// # Errors
@@ -253,15 +234,5 @@ impl Cluster {
     /// If it is not running.
     pub fn resume(&self, id: u64) -> Result<()> {
         self.node(id)?.signal(Signal::CONT)
-    }
-
-    /// Suspends a node for this time.
-    ///
-    /// # Errors
-    /// If it is not running.
-    pub async fn suspend_for(&self, id: u64, time: Duration) -> Result<()> {
-        self.suspend(id)?;
-        sleep_for(time).await;
-        self.resume(id)
     }
 }

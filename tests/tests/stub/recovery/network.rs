@@ -21,7 +21,7 @@ fn losing(lose: Lose) -> Fault {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_statement_reconnects_after_a_short_refusal_or_silence() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
-    let statement = submit_directive(&libra, "rows=3 delay_ms=8000").await?;
+    let statement = submit_directive(&libra, "rows=3 delay_ms=12000").await?;
     until_running(&stub, &statement).await?;
     for mode in [Mode::Refuse, Mode::BlackHole] {
         stub.net().set_mode(mode);
