@@ -7,6 +7,7 @@ pub mod chaos;
 mod checkers;
 pub mod dice;
 mod evidence;
+mod fault_loop;
 pub mod figures;
 pub mod flood;
 pub mod harness;
@@ -16,7 +17,7 @@ pub mod scenarios;
 pub mod scene;
 pub mod stub;
 
-pub use checkers::{Write, speakers};
+pub use checkers::{Class, Verdict, Violation, Write, speakers};
 
 use mimalloc::MiMalloc;
 

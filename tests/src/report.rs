@@ -23,6 +23,8 @@ pub struct Report {
     samples: BTreeMap<String, Vec<f64>>,
     notes: Vec<String>,
     broken: Vec<String>,
+    /// The marker of each write that is not checked yet, and whether Libra reported its success.
+    writes: BTreeMap<String, bool>,
 }
 
 impl Report {
@@ -79,6 +81,38 @@ impl Report {
         }
     }
 
+    /// Records a write for [`Self::check_writes`].
+    pub(crate) fn wrote(&mut self, marker: impl Into<String>, succeeded: bool) {
+        self.writes.insert(marker.into(), succeeded);
+    }
+
+    /// Compares the recorded writes with the number of `effects` of each marker, such as its rows in a table. Finds lost
+    /// and doubled writes, and effects without a write.
+    pub(crate) fn check_writes(&mut self, mut effects: BTreeMap<String, u64>) {
+        for (marker, succeeded) in std::mem::take(&mut self.writes) {
+            self.check_once(&marker, effects.remove(&marker).unwrap_or(0), succeeded);
+            self.add("writes that succeeded", usize::from(succeeded));
+        }
+        for marker in effects.keys() {
+            self.broken(format!("no client has written {marker}"));
+        }
+        self.require("writes that succeeded", 1);
+    }
+
+    /// Adds all that another report holds.
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.verdict = other.verdict.and(&self.verdict);
+        for (name, count) in other.counts {
+            self.add(name, count);
+        }
+        for (name, values) in other.samples {
+            self.samples.entry(name).or_default().extend(values);
+        }
+        self.notes.extend(other.notes);
+        self.broken.extend(other.broken);
+        self.writes.extend(other.writes);
+    }
+
     /// Checks that the run has passed.
     ///
     /// # Errors
@@ -128,12 +162,17 @@ mod tests {
         report.passed().unwrap();
         report.require("kills", 1);
         assert_eq!(report.verdict.exit_code(), 2);
-        report.check_once("b", 0, true);
-        report.check_once("c", 2, false);
+        let mut of_client = Report::default();
+        of_client.wrote("lost", true);
+        of_client.wrote("doubled", false);
+        of_client.broken("a wrong row");
+        report.merge(of_client);
+        assert_eq!(report.verdict, Verdict::Violated);
+        report.check_writes([("doubled".into(), 2), ("unknown".into(), 1)].into());
         report.require("kills", 1);
         let error = report.passed().unwrap_err().to_string();
         assert!(
-            error.ends_with("2 promises broken; verdict: VIOLATED"),
+            error.ends_with("4 promises broken; verdict: VIOLATED"),
             "{error}"
         );
     }

@@ -2,8 +2,6 @@
 //!
 //! **Invariant:** the seed and the state of the cluster determine every action.
 
-use std::fmt;
-
 use crate::dice::Dice;
 
 /// One action on the cluster. Numbers of type `u64` without a comment are node ids.
@@ -13,6 +11,8 @@ pub(super) enum Action {
     Kill(Vec<u64>),
     /// `kill -9` of the coordinator only. Its watchdog reports the crash and restarts it.
     Crash(u64),
+    /// Restarts the node with each of these values of `FAILPOINTS`, and lets it crash. Then kills it this many ms after its start.
+    FailPoints(u64, Vec<String>, u64),
     /// Sends forged crash reports about all other nodes to each node, this many times.
     ForgeReports(usize),
     /// SIGSTOP: node, duration in ms.
@@ -132,6 +132,7 @@ impl Action {
                 | NetworkFault::Slow(node, _),
             )
             | Self::Crash(node)
+            | Self::FailPoints(node, ..)
             | Self::Clock(node, _)
             | Self::Fill(node)
             | Self::SlowSync(node, _)
@@ -139,104 +140,5 @@ impl Action {
             | Self::Replace(node) => vec![*node],
             Self::ForgeReports(_) | Self::Spark | Self::MoveSessions(_) => Vec::new(),
         }
-    }
-
-    /// The node that the action cuts off from all other nodes, but not from clients.
-    pub(super) fn cut_from_nodes(&self) -> Option<u64> {
-        match self {
-            Self::Network(NetworkFault::FromNodes(node)) => Some(*node),
-            Self::Kill(_)
-            | Self::Crash(_)
-            | Self::ForgeReports(_)
-            | Self::Stop(..)
-            | Self::Roll(_)
-            | Self::Network(_)
-            | Self::Clock(..)
-            | Self::Fill(_)
-            | Self::SlowSync(..)
-            | Self::FailSync(_)
-            | Self::PowerCut(_)
-            | Self::Lose(..)
-            | Self::Spark
-            | Self::Replace(_)
-            | Self::MoveSessions(_) => None,
-        }
-    }
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Kill(nodes) => write!(f, "kill -9 {nodes:?}"),
-            Self::Crash(node) => write!(f, "crash of {node}"),
-            Self::ForgeReports(times) => write!(f, "{times} times forged reports of crashes"),
-            Self::Stop(node, millis) => write!(f, "stop {node} for {millis} ms"),
-            Self::Roll(nodes) => write!(f, "restart {nodes:?} in turn"),
-            Self::Network(fault) => fault.fmt(f),
-            Self::Clock(node, seconds) => write!(f, "clock of {node} {seconds:+} s"),
-            Self::Fill(node) => write!(f, "disk of {node} full"),
-            Self::SlowSync(node, millis) => write!(f, "fsync of {node} takes {millis} ms"),
-            Self::FailSync(node) => write!(f, "fsync of {node} fails"),
-            Self::PowerCut(nodes) => write!(f, "power cut of {nodes:?}"),
-            Self::Lose(nodes, lost) => {
-                write!(f, "power cut of {nodes:?}, the disk of {lost} gone")
-            }
-            Self::Spark => f.write_str("Spark's driver dies"),
-            Self::Replace(node) => write!(f, "a new node for {node}"),
-            Self::MoveSessions(moves) => write!(f, "{moves} moves of sessions"),
-        }
-    }
-}
-
-impl fmt::Display for NetworkFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Isolated(node) => write!(f, "black hole around {node}"),
-            Self::Deaf(node) => write!(f, "{node} hears nothing"),
-            Self::Mute(node) => write!(f, "{node} is not heard"),
-            Self::Apart(one, other) => write!(f, "nothing between {one} and {other}"),
-            Self::FromNodes(node) => write!(f, "{node} cut off from the nodes, not from Spark"),
-            Self::FromSpark(node) => write!(f, "{node} cut off from Spark"),
-            Self::Late(node, millis, jitter) => {
-                write!(f, "packets to {node} late by {millis}±{jitter} ms")
-            }
-            Self::Lossy(node, share) => write!(f, "{share} % of the packets to {node} lost"),
-            Self::Slow(node, kbit) => write!(f, "{node} sends {kbit} kbit/s"),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn victims_are_drawn_from_the_roles() {
-        let roles = Roles {
-            nodes: vec![1, 2, 3],
-            leader: 2,
-            owners: vec![3],
-        };
-        let mut dice = Dice::new(1, 1);
-        for _ in 0..20 {
-            assert_eq!(roles.owner(&mut dice), 3);
-            assert_ne!(roles.follower(&mut dice), Some(2));
-            assert_eq!(roles.majority(&mut dice).len(), 2);
-        }
-        let alone = Roles {
-            nodes: vec![2],
-            leader: 2,
-            owners: vec![],
-        };
-        assert_eq!(alone.owner(&mut dice), 2);
-        assert_eq!(roles.without(&[1]), [2, 3]);
-    }
-
-    #[test]
-    fn what_is_done_names_its_victims() {
-        let action = Action::Network(NetworkFault::Apart(1, 3));
-        assert_eq!(action.victims(), [1, 3]);
-        assert_eq!(action.to_string(), "nothing between 1 and 3");
-        assert_eq!(Action::Clock(2, -600).to_string(), "clock of 2 -600 s");
     }
 }

@@ -3,7 +3,7 @@
 //! **Invariant:** an error does not discard the evidence collected so far: an aborted run still
 //! writes its history.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -11,12 +11,11 @@ use tokio::time::Instant;
 
 use super::Fault;
 use super::clients::Clients;
+use super::referee::Referee;
 use super::rig::Rig;
-use crate::evidence::{Evidence, ExpectedEnd, FinalNodeState, History, Injection, Work};
-use crate::harness::{Api, Marker, State, Statement, Submit, until_some};
-use crate::kill::Referee;
+use crate::evidence::{Dialect, Evidence, ExpectedEnd, FinalNodeState, History, Injection, Work};
+use crate::harness::{Api, Marker, State, Statement, Submit, until, until_some};
 use crate::kill::calls::Calls;
-use crate::kill::closing::{all_ended, all_statements, check_all_slots, check_same_statements};
 use crate::kill::targets::Targets;
 
 /// Number of results to read again on every node: results that clients have read before, and
@@ -27,13 +26,17 @@ const UNREAD_RESULTS: usize = 60;
 /// disk only.
 const UNREAD_RESULTS_AFTER_DISK_LOSS: usize = 1_500;
 /// Timeout of the final requests.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time limit for all nodes to reach the same log index.
 const SAME_INDEX_WITHIN: Duration = Duration::from_secs(30);
 /// Attempts to read a result before it counts as unreadable.
 const READ_ATTEMPTS: usize = 5;
 /// After this time, the first unreadable result ends the reads from a node.
 const NODE_GIVEN_UP_AFTER: Duration = Duration::from_secs(30);
+/// Time limit for all statements to end.
+const ENDED_WITHIN: Duration = Duration::from_secs(90);
+/// Time limit for filling all slots with statements.
+const SLOTS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Collects the evidence after the last fault. The second value is the error that stopped the
 /// collection, if any.
@@ -88,7 +91,7 @@ async fn collect(
     let again = chosen(&history, &evidence.finals, first);
     for id in rig.cluster.running() {
         let api = rig.cluster.api(id)?;
-        let same_statements = check_same_statements(api, &evidence.finals).await.is_ok();
+        let same_statements = shows_statements(api, &evidence.finals).await;
         read_again(api, &clients.calls, &history, &again).await;
         evidence.nodes.push(FinalNodeState {
             node: id,
@@ -204,4 +207,89 @@ async fn last_requests(api: &Api, sessions: &[String]) -> u32 {
     let ran = api.run(session, &submit, REQUEST_TIMEOUT).await;
     let ran = ran.is_ok_and(|statement| statement.state == State::Succeeded);
     [list, one, ran].into_iter().map(u32::from).sum()
+}
+
+async fn count_active(api: &Api) -> Result<usize> {
+    let queued = api.statements("state=queued&limit=1000").await?;
+    let running = api.statements("state=running&limit=1000").await?;
+    Ok(queued.statements.len() + running.statements.len())
+}
+
+/// Waits until nothing is queued and nothing runs.
+///
+/// # Errors
+/// If something has not ended in time.
+pub(crate) async fn all_ended(api: &Api) -> Result<()> {
+    until("everything to end", ENDED_WITHIN, || async {
+        Ok(count_active(api).await? == 0)
+    })
+    .await
+}
+
+/// Reads all statements.
+///
+/// # Errors
+/// If a response does not match the API contract.
+pub(crate) async fn all_statements(api: &Api) -> Result<Vec<Statement>> {
+    let mut all = Vec::new();
+    let mut after = String::new();
+    loop {
+        let page = api.statements(&format!("limit=1000{after}")).await?;
+        all.extend(page.statements);
+        match page.next {
+            Some(next) => after = format!("&after={next}"),
+            None => return Ok(all),
+        }
+    }
+}
+
+/// Whether a coordinator shows exactly these statements. Their usage may differ: Spark reports the last tasks of a
+/// statement shortly after its end.
+async fn shows_statements(api: &Api, finals: &[Statement]) -> bool {
+    let without_usage = |it: &Statement| Statement {
+        usage: None,
+        ..it.clone()
+    };
+    let shown = all_statements(api).await;
+    shown.is_ok_and(|shown| {
+        shown
+            .iter()
+            .map(without_usage)
+            .eq(finals.iter().map(without_usage))
+    })
+}
+
+/// Fills all slots with statements, which tests that no slot was leaked.
+///
+/// # Errors
+/// If they do not all run at the same time.
+async fn check_all_slots(api: &Api, session: &str, slots: usize, dialect: Dialect) -> Result<()> {
+    // Only the pool with the reserve can take all slots.
+    let pools = api.pools().await?.pools;
+    let with_reserve = pools.iter().find(|it| it.settings.reserved_slots > 0);
+    let pool = with_reserve.map_or("default", |it| &it.name);
+    let mut jobs = BTreeSet::new();
+    for _ in 0..slots {
+        let submit = Submit::sql(match dialect {
+            Dialect::Stub => format!("/* stub: hang */ SELECT {}", Marker::new()),
+            Dialect::Spark => Marker::new().sleeping(60_000),
+        });
+        jobs.insert(api.submit(session, &submit.pool(pool)).await?.job_id);
+    }
+    let all_run = until(
+        "as many statements to run as there are slots",
+        SLOTS_WITHIN,
+        || async {
+            let running = api.statements("state=running&limit=1000").await?;
+            let running: BTreeSet<String> =
+                running.statements.into_iter().map(|s| s.job_id).collect();
+            Ok(running == jobs)
+        },
+    )
+    .await;
+    for job in &jobs {
+        api.cancel(session, job).await?;
+    }
+    all_run?;
+    all_ended(api).await
 }

@@ -7,6 +7,19 @@ use super::fault::Need;
 use super::place::Place;
 use crate::dice::Dice;
 
+/// The coordinator's fail points, in the order that a statement passes them. The number is the
+/// maximum of passes before the kill, which is small for points that are rarely passed.
+pub const FAIL_POINTS: &[(&str, u64)] = &[
+    ("queued", 25),
+    ("committed-not-sent", 20),
+    ("sent-not-answered", 20),
+    ("streaming", 120),
+    ("cancelling", 3),
+    ("stored-not-committed", 20),
+    ("committed-not-released", 20),
+];
+/// Maximum time from the start of a node to a kill during its start.
+const MAX_START_MS: u64 = 400;
 /// Packet delay and jitter, in ms.
 const PACKET_DELAY_MS: (u64, u64) = (50, 40);
 /// Packet loss, in percent.
@@ -76,6 +89,17 @@ fn act(fault: Fault, roles: &Roles, dice: &mut Dice) -> Action {
         Fault::ForgedReports => Action::ForgeReports(FORGED_REPORTS),
         Fault::MajorityKill => Action::Kill(roles.majority(dice)),
         Fault::AllKill => Action::Kill(roles.nodes.clone()),
+        Fault::FailPoints => {
+            let points = FAIL_POINTS
+                .iter()
+                .map(|(name, most)| match dice.below(*most) {
+                    0 => format!("{name}=return(kill)"),
+                    passes => format!("{name}={passes}*off->return(kill)"),
+                });
+            let mut points: Vec<_> = points.collect();
+            dice.shuffle(&mut points);
+            Action::FailPoints(roles.leader, points, dice.below(MAX_START_MS))
+        }
         Fault::OwnerStop => Action::Stop(roles.owner(dice), stop_duration_ms(dice)),
         Fault::LeaderStop => Action::Stop(roles.leader, stop_duration_ms(dice)),
         Fault::RollingRestart => Action::Roll(roles.nodes.clone()),
@@ -192,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_decides_and_roles_are_kept() {
+    fn the_seed_decides_the_actions_and_victims_have_the_right_role() {
         let place = Place::Loopback("test".to_owned());
         for fault in Fault::all() {
             let draw = |seed| {
@@ -228,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_place_lacks_is_told() {
+    fn names_why_a_fault_cannot_be_injected() {
         let place = Place::Loopback("not root".to_owned());
         assert_eq!(hindrance(Fault::OwnerKill, &place, true), None);
         let told = hindrance(Fault::BlackHole, &place, false).unwrap();

@@ -25,6 +25,8 @@ pub enum Fault {
     MajorityKill,
     /// `kill -9` of all nodes at once.
     AllKill,
+    /// A single node without a watchdog is killed, crashes once at each fail point, and is killed while it starts.
+    FailPoints,
     /// SIGSTOP of a session owner for longer than its lease, then SIGCONT.
     OwnerStop,
     /// SIGSTOP of the leader for longer than its lease, then SIGCONT.
@@ -163,6 +165,7 @@ impl Fault {
             Self::LeaderCrash => of(NONE).seen_by(SessionScope::Others).p99(500),
             Self::FollowerKill => of(NONE).seen_by(SessionScope::Others),
             Self::MajorityKill | Self::AllKill => of(NONE).since_return().longest(5_000),
+            Self::FailPoints => of(NONE).since_return(),
             Self::OwnerStop | Self::LeaderStop => of(NONE).holding_calls_back(),
             Self::ForgedReports | Self::RollingRestart | Self::Membership | Self::SessionMoves => {
                 of(NONE)
@@ -211,6 +214,18 @@ impl Fault {
     /// process is stopped.
     pub(super) fn holds_calls_back(self) -> bool {
         self.properties().holds_calls_back
+    }
+
+    /// Whether every running node can call Spark all the time, so that each cancel has a known outcome.
+    pub(super) fn cancels_reach_spark(self) -> bool {
+        matches!(
+            self,
+            Self::FailPoints
+                | Self::OwnerKill
+                | Self::LeaderKill
+                | Self::FollowerKill
+                | Self::AllKill
+        )
     }
 
     /// Whether a disk is lost together with its copies of results. They must be replicated again

@@ -6,8 +6,8 @@
 //!   [`strike`]: performs and undoes them.
 //! - [`clients`]: generate load and record every call.
 //! - [`row`]: runs one fault repeatedly, for one row of the report. [`closing`]: collects the final
-//!   state. [`log`]: reads the registry's log.
-//! - [`report`]: the table, as text and as JSON. [`prove`]: proves that the checkers detect broken
+//!   state. [`log`]: reads the registry's log. [`referee`]: reads what Spark ran.
+//! - [`report`]: the table. [`prove`]: proves that the checkers detect broken
 //!   safety checks.
 //!
 //! **Invariant:** a fault that could not be injected or observed is reported, and never counts as a
@@ -15,7 +15,7 @@
 
 mod act;
 mod clients;
-mod closing;
+pub(crate) mod closing;
 mod delay;
 mod draw;
 mod fault;
@@ -23,6 +23,7 @@ mod log;
 mod options;
 mod place;
 mod prove;
+mod referee;
 mod report;
 mod rig;
 mod row;
@@ -36,6 +37,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 pub use delay::Delay;
+pub use draw::FAIL_POINTS;
 pub use fault::Fault;
 pub use options::Options;
 pub use report::Row;
@@ -62,7 +64,7 @@ impl Session {
     /// # Errors
     /// If the program cannot be restarted, or a tool fails.
     pub async fn open(options: &Options) -> Result<Self> {
-        let place = place::inside::enter(options.loopback(), options.seed)?;
+        let place = place::inside::enter(options.loopback())?;
         let hosts = match place {
             Place::Namespaces => {
                 place::inside::settle().await?;
@@ -93,6 +95,9 @@ impl Session {
         };
         for fault in options.chosen() {
             if let Some(why) = draw::hindrance(fault, &self.place, real) {
+                if options.faults.contains(&fault) {
+                    report.inconclusive(format!("{fault} cannot be injected: {why}"));
+                }
                 table.not_run.insert(fault.to_string(), why);
                 continue;
             }
@@ -135,7 +140,7 @@ impl Session {
         let dir = &options.report;
         fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
         file::write(
-            &dir.join(format!("{fault}.jsonl")),
+            &dir.join(format!("{fault}.json")),
             &done.head,
             &done.evidence,
         )?;
@@ -154,7 +159,6 @@ fn not_begun(fault: Fault, options: &Options, why: &anyhow::Error) -> Row {
     let head = Head {
         fault: fault.to_string(),
         seed: options.seed,
-        nodes: options.nodes,
         wanted: options.injections,
         broken: Some(format!("not begun: {why:#}")),
         ..Head::default()
@@ -176,8 +180,6 @@ fn command(options: &Options) -> String {
 fn write(dir: &Path, table: &Table) -> Result<()> {
     fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
     fs::write(dir.join("report.md"), table.to_string())?;
-    let json = serde_json::to_string_pretty(table)?;
-    fs::write(dir.join("report.json"), json)?;
     Ok(())
 }
 

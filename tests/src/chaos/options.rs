@@ -18,7 +18,7 @@ pub struct Options {
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=5))]
     pub nodes: u64,
-    /// Statements that may run at once [default: 24]; always 10 for faults that fill pools.
+    /// Statements that may run at once [default: 24; 5 for `fail-points`]; always 10 for faults that fill pools.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub slots: Option<u64>,
     /// Seed for victims, combinations of faults and work.

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** each fault gets its own rig. Dropping it ends every process.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
@@ -11,9 +12,9 @@ use super::options::Options;
 use super::place::Place;
 use super::place::ground::Ground;
 use super::place::hosts::Hosts;
+use super::referee::Referee;
 use crate::evidence::Share;
 use crate::harness::{Cluster, SharedSpark, SparkRest, built_binary};
-use crate::kill::Referee;
 use crate::stub::engine::Settings;
 use crate::stub::process::StubProcess;
 
@@ -23,6 +24,8 @@ const PROBED_PER_NODE: u64 = 2;
 const MAX_SESSIONS: usize = 40;
 /// Default number of slots.
 const DEFAULT_SLOTS: usize = 24;
+/// Fewer slots than clients, so that statements are queued at each crash.
+const FAIL_POINT_SLOTS: usize = 5;
 /// Number of slots when pools are tested: few enough to keep them all busy.
 const POOL_TEST_SLOTS: usize = 10;
 /// Pools of the example in the guide, each with its share of [`POOL_TEST_SLOTS`].
@@ -63,15 +66,21 @@ impl Rig {
         hosts: Option<Hosts>,
     ) -> Result<Self> {
         let backend = SparkBackend::start(options, place).await?;
+        let nodes = if fault == Fault::FailPoints {
+            1
+        } else {
+            options.nodes
+        };
         let pools = fault == Fault::Pools;
         let slots = match options.slots {
             _ if pools => POOL_TEST_SLOTS,
             Some(slots) => usize::try_from(slots)?,
+            None if fault == Fault::FailPoints => FAIL_POINT_SLOTS,
             None => DEFAULT_SLOTS,
         };
         let mut ground = Ground::new(fault, options, hosts)?;
         let mut builder = Cluster::on(backend.address())
-            .nodes(options.nodes)
+            .nodes(nodes)
             .isolated(MAX_SESSIONS)
             .set("libra.scheduler.slots", slots);
         if fault == Fault::Membership {
@@ -82,13 +91,11 @@ impl Rig {
         if *place != Place::Namespaces {
             builder = builder.proxied();
         }
-        for id in 1..=options.nodes {
+        for id in 1..=nodes {
             builder = builder.process_options(id, ground.process_options(id).await?);
         }
-        let mut cluster = builder.prepare().await?;
-        cluster.start_all()?;
-        cluster.wait_ready().await?;
-        let sessions = (1..=options.nodes * PROBED_PER_NODE).map(|n| format!("probe-{n}"));
+        let cluster = builder.start().await?;
+        let sessions = (1..=nodes * PROBED_PER_NODE).map(|n| format!("probe-{n}"));
         Ok(Self {
             cluster,
             ground,
@@ -113,8 +120,11 @@ impl Rig {
     /// Returns the record of what Spark ran.
     pub(super) fn referee(&self) -> Referee {
         match &self.backend {
-            SparkBackend::Stub(stub) => Referee::stub(stub),
-            SparkBackend::Spark(spark) => Referee::spark(spark),
+            SparkBackend::Stub(stub) => Referee::Stub(Arc::clone(stub)),
+            SparkBackend::Spark(spark) => Referee::Spark {
+                rest: spark.rest.clone(),
+                known: BTreeMap::new(),
+            },
         }
     }
 

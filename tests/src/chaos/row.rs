@@ -11,7 +11,7 @@ use libra_proto::admin::NodeState;
 use tokio::time::{Instant, timeout};
 
 use super::Fault;
-use super::act::{Action, Roles};
+use super::act::{Action, NetworkFault, Roles};
 use super::clients::{ClientOptions, Clients};
 use super::closing;
 use super::draw;
@@ -20,19 +20,18 @@ use super::log::LogReader;
 use super::options::Options;
 use super::place::Place;
 use super::place::hosts::Hosts;
+use super::referee::Referee;
+use super::report::{MIN_ACKNOWLEDGED, MIN_PROBES};
 use super::rig::Rig;
 use super::strike::{ActiveFault, begin, revive};
+use crate::checkers::acknowledged;
 use crate::dice::Dice;
 use crate::evidence::file::Head;
-use crate::evidence::{Evidence, Injection, LeaseSeen, Micros, Refusal, Span};
-use crate::harness::{sleep_for, until};
-use crate::kill::Referee;
-use crate::kill::in_flight;
+use crate::evidence::{Evidence, History, Injection, LeaseSeen, Micros, Refusal, Span};
+use crate::fault_loop::FaultLoop;
+use crate::harness::{State, sleep_for, until};
+use crate::report::Report;
 
-/// Random-number stream that decides the actions.
-const RANDOM_STREAM: u64 = 4_711;
-/// Time limit for the first statement of every session.
-const FIRST_STATEMENT_WITHIN: Duration = Duration::from_secs(60);
 /// Pause between recovery and the next injection.
 const PAUSE_AFTER_RECOVERY: Duration = Duration::from_millis(800);
 /// Maximum wait for running statements before a fault is injected.
@@ -85,46 +84,28 @@ pub(super) async fn run(
         sessions: rig.sessions.clone(),
         pools: rig.shares.iter().map(|share| share.pool.clone()).collect(),
         slots: rig.slots,
-        few_results: fault.copies_all_anew(),
+        fault,
     };
-    let clients = Clients::begin(&rig.cluster.apis(), client_options).await?;
+    let mut clients = Clients::begin(&rig.cluster.apis(), client_options).await?;
     let mut run = Run {
         fault,
         place: place.clone(),
         rig,
-        clients,
+        clients: &clients,
         referee,
         log: LogReader::default(),
-        dice: Dice::new(seed, RANDOM_STREAM),
         seed,
     };
-    let (mut injections, mut broken) = (Vec::new(), None);
-    if !run.clients.all_served(0, FIRST_STATEMENT_WITHIN).await {
-        broken = Some(format!(
-            "not all sessions served within {FIRST_STATEMENT_WITHIN:?}"
-        ));
-    }
-    for turn in 0..options.injections {
-        if broken.is_some() {
-            break;
-        }
-        let mut injection = Injection {
-            turn,
-            ..Injection::default()
-        };
-        let done = run.inject(&mut injection).await;
-        broken = done.err().map(|error| format!("{turn}: {error:#}"));
-        if injection.began > 0 {
-            injections.push(injection);
-        }
-    }
+    let mut injections = Vec::new();
+    let injected = Box::pin(run.inject_all(options.injections, &mut injections)).await;
+    let broken = injected.err().map(|error| format!("{error:#}"));
+    injections.retain(|injection| injection.began > 0);
     if broken.is_some() {
         // The checkers report nodes that do not start.
         let _ = revive(&mut run.rig);
     }
     let Run {
         rig,
-        mut clients,
         mut referee,
         mut log,
         ..
@@ -142,9 +123,6 @@ pub(super) async fn run(
         head: Head {
             fault: fault.to_string(),
             seed,
-            nodes: options.nodes,
-            slots: rig.slots,
-            tolerated: evidence.tolerated.clone(),
             wanted: options.injections,
             broken: broken.or(unknown).or(unread),
         },
@@ -154,34 +132,57 @@ pub(super) async fn run(
     Ok((done, rig.end().await))
 }
 
-struct Run {
+struct Run<'a> {
     fault: Fault,
     place: Place,
     rig: Rig,
-    clients: Clients,
+    clients: &'a Clients,
     referee: Referee,
     log: LogReader,
-    dice: Dice,
     seed: u64,
 }
 
-impl Run {
-    async fn inject(&mut self, injection: &mut Injection) -> Result<()> {
+impl Run<'_> {
+    /// Injects the fault this many times. Then waits until the clients have done enough for a verdict.
+    async fn inject_all(&mut self, faults: usize, injections: &mut Vec<Injection>) -> Result<()> {
+        let (clients, seed) = (self.clients, self.seed);
+        let inject = async |turn: usize, dice: &mut Dice| {
+            injections.push(Injection {
+                turn,
+                cancels_reach_spark: self.fault.cancels_reach_spark(),
+                ..Injection::default()
+            });
+            self.inject(&mut injections[turn], dice).await?;
+            anyhow::Ok(self.fault.to_string())
+        };
+        let fault_loop = FaultLoop {
+            seed,
+            faults,
+            burst: 1,
+        };
+        // The row is computed from the evidence alone, so the loop's report is not needed.
+        fault_loop
+            .run(&mut [clients], inject, &mut Report::default())
+            .await?;
+        let is_enough = |history: &History| {
+            history.served.len() >= MIN_PROBES * faults
+                && acknowledged(history).len() >= MIN_ACKNOWLEDGED * faults
+        };
+        until("enough statements", RECOVERED_WITHIN, || async {
+            Ok(clients.recorder().look(is_enough))
+        })
+        .await
+    }
+
+    async fn inject(&mut self, injection: &mut Injection, dice: &mut Dice) -> Result<()> {
         let roles = self.roles(injection).await?;
-        let acts = draw::acts(
-            self.fault,
-            injection.turn,
-            &roles,
-            &self.place,
-            &mut self.dice,
-        );
+        let acts = draw::acts(self.fault, injection.turn, &roles, &self.place, dice);
         ensure!(!acts.is_empty(), "nothing to do");
-        let texts: Vec<String> = acts.iter().map(Action::to_string).collect();
-        injection.what = texts.join(" and ");
+        injection.what = format!("{acts:?}");
         injection.victims = acts.iter().flat_map(Action::victims).collect();
         let failed = self.clients.failed_after_retry();
         let recorder = self.clients.recorder().clone();
-        let count_in_flight = || recorder.look(|history| in_flight(history, recorder.now()).len());
+        let count_in_flight = || recorder.look(in_flight);
         // Statements are short, so the fault waits until one is running. The report shows if there
         // was none.
         let _ = until("statements on their way", IN_FLIGHT_WITHIN, || async {
@@ -202,7 +203,7 @@ impl Run {
             active.push(begin(&mut self.rig, act, self.seed).await?);
         }
         self.hold(&acts, injection).await?;
-        self.dice.shuffle(&mut active);
+        dice.shuffle(&mut active);
         injection.healed = recorder.now();
         for active in active {
             active.heal(&mut self.rig).await?;
@@ -252,9 +253,10 @@ impl Run {
         if self.fault == Fault::MajorityKill {
             injection.refusals = self.refusals().await?;
         }
-        for node in acts.iter().filter_map(Action::cut_from_nodes) {
-            let seen = self.leases(node, until).await?;
-            injection.leases.extend(seen);
+        for act in acts {
+            if let Action::Network(NetworkFault::FromNodes(node)) = act {
+                injection.leases.extend(self.leases(*node, until).await?);
+            }
         }
         tokio::time::sleep_until(until).await;
         let (from, _) = self.fault.measured();
@@ -367,6 +369,17 @@ impl Run {
     }
 }
 
+/// Number of acknowledged statements whose end no client has seen.
+fn in_flight(history: &History) -> usize {
+    let mut jobs = acknowledged(history);
+    for seen in &history.seen {
+        if seen.state.is_some_and(State::has_ended) {
+            jobs.remove(seen.job.as_str());
+        }
+    }
+    jobs.len()
+}
+
 /// Parses a line of metrics. `None` unless it has this name and no labels.
 fn value(line: &str, name: &str) -> Option<f64> {
     line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok()
@@ -383,6 +396,7 @@ fn minimum_duration(act: &Action) -> Duration {
         Action::Clock(..) | Action::Fill(_) | Action::SlowSync(..) => 4_000,
         Action::FailSync(_) => 500,
         Action::ForgeReports(_)
+        | Action::FailPoints(..)
         | Action::Roll(_)
         | Action::Spark
         | Action::Replace(_)

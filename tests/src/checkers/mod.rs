@@ -34,8 +34,6 @@ mod tests;
 pub(crate) use rates::{Minimums, gaps};
 pub(crate) use reads::FIRST;
 pub use states::speakers;
-#[cfg(test)]
-pub(crate) use tests::sample;
 pub(crate) use verdict::{Check, Finding};
 pub use verdict::{Class, Verdict, Violation};
 pub use writes::Write;
@@ -45,7 +43,7 @@ use std::collections::BTreeMap;
 use crate::evidence::{Answer, Evidence, History, Micros};
 
 /// Finds broken promises to clients.
-pub(crate) fn judge(evidence: &Evidence) -> Vec<Violation> {
+fn judge(evidence: &Evidence) -> Vec<Violation> {
     let mut violations = works::check(evidence);
     violations.extend(writes::check(evidence));
     violations.extend(states::check(evidence));

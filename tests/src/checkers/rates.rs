@@ -15,8 +15,6 @@ pub(crate) struct Minimums {
     pub(crate) served: usize,
     /// Acknowledged statements for each injection.
     pub(crate) acknowledged: usize,
-    /// Calls per second of all clients together.
-    pub(crate) calls_per_second: usize,
 }
 
 pub(super) fn check(evidence: &Evidence, minimums: &Minimums) -> Finding {
@@ -33,12 +31,6 @@ pub(super) fn check(evidence: &Evidence, minimums: &Minimums) -> Finding {
 fn lacking(evidence: &Evidence, minimums: &Minimums) -> Vec<String> {
     let history = &evidence.history;
     let injections = evidence.injections.len();
-    let began = history.calls.iter().map(|call| call.span.began).min();
-    let ended = history.calls.iter().map(|call| call.span.ended).max();
-    let lasted = ended.unwrap_or(0).saturating_sub(began.unwrap_or(0));
-    let seconds = usize::try_from(lasted / 1_000_000)
-        .unwrap_or(usize::MAX)
-        .max(1);
     let flying = evidence.injections.iter().filter(|i| i.in_flight > 0);
     let wanted = [
         ("injections", injections, minimums.injections),
@@ -56,11 +48,6 @@ fn lacking(evidence: &Evidence, minimums: &Minimums) -> Vec<String> {
             "acknowledged statements",
             acknowledged(history).len(),
             minimums.acknowledged * injections,
-        ),
-        (
-            "calls a second",
-            history.calls.len() / seconds,
-            minimums.calls_per_second,
         ),
     ];
     let few = wanted.into_iter().filter(|(_, is, minimum)| is < minimum);

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::dice::Dice;
 use crate::evidence::{
-    Call, Dialect, Execution, Executions, ExpectedEnd, FinalNodeState, Injection, Kind, LeaseSeen,
+    Dialect, Execution, Executions, ExpectedEnd, FinalNodeState, Injection, Kind, LeaseSeen,
     Logged, LoggedWhat, NewestSeen, Outcome, OwnerSeen, Reading, RegisterRead, RegisterWrite, Seen,
     Served, Share, Span, Submitted, Work,
 };
@@ -14,13 +14,6 @@ use crate::stub::speakers::Turn;
 struct Run {
     evidence: Evidence,
     work: Work,
-}
-
-/// Evidence of a successful run.
-pub(crate) fn sample() -> Evidence {
-    let mut run = Run::well();
-    run.read(1, None);
-    run.evidence
 }
 
 fn short_work() -> Work {
@@ -497,7 +490,6 @@ fn served(session: &str, began: u64, ended: u64) -> Served {
     Served {
         session: session.to_owned(),
         span: span(began, ended),
-        attempts: 1,
     }
 }
 
@@ -534,7 +526,6 @@ fn too_little_is_unknown_and_no_service_is_a_violation() {
         injections: 2,
         served: 1,
         acknowledged: 1,
-        calls_per_second: 1,
     };
     let mut run = Run::well();
     let mut injection = Injection {
@@ -548,13 +539,6 @@ fn too_little_is_unknown_and_no_service_is_a_violation() {
     run.evidence.injections.push(injection.clone());
     run.evidence.history.served = vec![served("a", 0, 1), served("a", 2, 3)];
     run.submit(Answer::Ok("job-2".into()));
-    run.evidence.history.calls = vec![Call {
-        at: "n".to_owned(),
-        what: "GET x".to_owned(),
-        span: span(0, 1),
-        outcome: Outcome::Ok,
-        status: Some(200),
-    }];
     assert_eq!(verdict(&run.evidence), Verdict::Pass);
     injection.well = None;
     run.evidence.injections.push(injection);
@@ -599,7 +583,6 @@ fn a_log_of_which_nothing_was_read_is_no_pass() {
         injections: 0,
         served: 0,
         acknowledged: 0,
-        calls_per_second: 0,
     };
     let states = |evidence: &Evidence| {
         let found = findings(evidence, &minimums);

@@ -2,11 +2,8 @@
 
 use std::fmt;
 
-use serde::Serialize;
-
 /// The judgement of a check, or of a run.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Verdict {
     /// All promises were kept, and there was enough evidence.
     #[default]
@@ -50,8 +47,7 @@ impl fmt::Display for Verdict {
 }
 
 /// Kinds of violations.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// An acknowledged statement was not found or has not ended.
     Lost,
@@ -128,7 +124,7 @@ impl fmt::Display for Class {
 }
 
 /// One broken promise.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     pub class: Class,
     /// The job id of the statement, if known.
@@ -155,8 +151,7 @@ impl fmt::Display for Violation {
 }
 
 /// A check of a run. `I1` to `I10` are the invariants in ARCHITECTURE.md.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
     /// I2, I10: every acknowledged statement exists and has ended.
     Lost,
@@ -189,7 +184,7 @@ impl fmt::Display for Check {
 }
 
 /// Result of one check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub check: Check,
     pub verdict: Verdict,

@@ -137,7 +137,12 @@ impl<'a> Judge<'a> {
                 // A statement that was cancelled in the queue must never reach Spark.
                 let kept = statement.started_at.is_some() || ran == 0;
                 // A node that is cut off from Spark cannot know the outcome of the statement.
-                let cut_off = is_unknown && !self.evidence.injections.is_empty();
+                let cut_off = is_unknown
+                    && self
+                        .evidence
+                        .injections
+                        .iter()
+                        .any(|it| !it.cancels_reach_spark);
                 (state == State::Cancelled && kept || cut_off) && was_cancelled
             }
             // `writes` checks the written rows.

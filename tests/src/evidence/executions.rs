@@ -23,7 +23,7 @@ pub(crate) struct Execution {
 }
 
 /// All recorded executions.
-#[derive(Debug, Default, Clone)]
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
 pub(crate) struct Executions(pub(crate) Vec<Execution>);
 
 impl Executions {

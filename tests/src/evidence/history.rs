@@ -93,7 +93,6 @@ pub(crate) struct Reading {
 pub(crate) struct Served {
     pub(crate) session: String,
     pub(crate) span: Span,
-    pub(crate) attempts: u32,
 }
 
 /// The newest statement of a session, as a response showed it. Job number 0 = no statement.
@@ -131,7 +130,7 @@ pub(crate) struct OwnerSeen {
 }
 
 /// Everything that clients have recorded.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
     pub(crate) calls: Vec<Call>,
     pub(crate) submits: Vec<Submitted>,
@@ -167,12 +166,7 @@ impl Default for Recorder {
 impl Recorder {
     /// Current time on the recorder's clock.
     pub(crate) fn now(&self) -> Micros {
-        self.at(Instant::now())
-    }
-
-    /// Converts an instant to the recorder's clock. 0 if it was before the recorder was created.
-    pub(crate) fn at(&self, moment: Instant) -> Micros {
-        micros(moment.saturating_duration_since(self.opened))
+        micros(self.opened.elapsed())
     }
 
     /// The span from `began` to now.

@@ -15,6 +15,8 @@ pub(crate) struct Injection {
     pub(crate) what: String,
     /// Nodes that the fault hit.
     pub(crate) victims: Vec<u64>,
+    /// Whether each cancel must have a known outcome, because every running node could call Spark.
+    pub(crate) cancels_reach_spark: bool,
     /// Leader when the fault began. 0 = unknown.
     pub(crate) leader: u64,
     /// Owner of each probed session when the fault began.

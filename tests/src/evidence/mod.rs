@@ -5,7 +5,7 @@
 //!   the expected ends.
 //! - [`executions`]: Spark's record.
 //! - [`injections`]: the injected faults. [`logged`]: events from the registry's log.
-//! - [`mod@file`]: stores all evidence as lines of JSON, to check it again.
+//! - [`mod@file`]: stores all evidence as JSON, to check it again.
 //!
 //! **Invariant:** this module holds observations only. The checkers draw the conclusions.
 
@@ -31,7 +31,7 @@ use crate::harness::Statement;
 use crate::stub::speakers::Turn;
 
 /// All evidence of a run.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Evidence {
     pub(crate) history: History,
     /// All statements that the API shows at the end.

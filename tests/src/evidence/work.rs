@@ -39,6 +39,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    #[cfg(test)]
     pub(crate) const ALL: [Self; 7] = [
         Self::Short,
         Self::Rows,
@@ -57,15 +58,10 @@ impl Kind {
             60..70 => Self::Slow,
             70..78 => Self::Failing,
             78..88 => Self::Cancelled,
+            // Only the stub records the written rows.
             _ if dialect == Dialect::Spark => Self::Slow,
             _ => Self::Writing,
         }
-    }
-
-    /// Whether clients submit this kind of statement to that server. `libra-chaos lake` tests writes on
-    /// a real Spark.
-    pub(crate) fn is_used_with(self, dialect: Dialect) -> bool {
-        self != Self::Writing || dialect == Dialect::Stub
     }
 }
 

@@ -16,9 +16,6 @@ use crate::evidence::{
 };
 use crate::harness::{Api, Problem, Reply, State, Statement, StatementList, Submit};
 
-/// Request timeout: longer than the API allows a request to take.
-pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(15);
-
 const ARROW: &str = "application/vnd.apache.arrow.stream";
 
 /// Result of reading a statement.

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::calls::{Calls, Lookup};
 use crate::dice::Dice;
@@ -15,36 +15,11 @@ use crate::harness::State;
 
 /// Pause after a call without a response, so that clients do not flood a dead coordinator.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// Maximum wait for a coordinator that is down. After it, the client tries anyway.
-const MAX_DOWNTIME: Duration = Duration::from_secs(5);
-/// Pause between two reads of all statements.
-const WATCH_INTERVAL: Duration = Duration::from_millis(150);
-/// Maximum number of submits of a statement with a key.
-const MAX_SUBMITS: usize = 200;
 /// Time limit for repeating a request. The checkers report what is missing then.
 const RETRY_LIMIT: Duration = Duration::from_secs(60);
 
-/// Signals from the run to its clients.
-#[derive(Debug, Clone)]
-pub(crate) struct Signals {
-    /// True while the coordinator is ready.
-    pub(crate) up: watch::Receiver<bool>,
-    /// True when clients must not submit new statements.
-    pub(crate) stop: watch::Receiver<bool>,
-}
-
-impl Signals {
-    pub(crate) fn stopped(&self) -> bool {
-        *self.stop.borrow()
-    }
-
-    /// Waits for a short pause, then until the coordinator is up again.
-    pub(crate) async fn recover(&mut self) {
-        sleep(RETRY_PAUSE).await;
-        // Ignore a timeout or a closed channel: the next call shows whether the coordinator is up.
-        let _ = timeout(MAX_DOWNTIME, self.up.wait_for(|up| *up)).await;
-    }
-}
+/// Becomes true when clients must not submit new statements.
+pub(crate) type Stop = watch::Receiver<bool>;
 
 /// One client.
 #[derive(Debug)]
@@ -52,13 +27,13 @@ pub(crate) struct Client {
     pub(crate) calls: Calls,
     pub(crate) dice: Dice,
     pub(crate) dialect: Dialect,
-    pub(crate) signals: Signals,
+    pub(crate) stop: Stop,
 }
 
 impl Client {
     /// Runs statements until the stop signal, and finishes the last one.
     pub(crate) async fn run(mut self) {
-        while !self.signals.stopped() {
+        while !*self.stop.borrow() {
             let work = Work::draw(self.dialect, &mut self.dice);
             if let Some(job) = self.submit(&work).await {
                 self.complete(&work, &job).await;
@@ -71,7 +46,8 @@ impl Client {
             let answer = self.calls.submit(work).await;
             return self.accepted(answer).await;
         }
-        for _ in 0..MAX_SUBMITS {
+        let deadline = Instant::now() + RETRY_LIMIT;
+        while Instant::now() < deadline {
             let answer = if self.dice.once_in(8) {
                 let (first, second) = (self.calls.submit(work), self.calls.submit(work));
                 let (first, second) = tokio::join!(first, second);
@@ -98,7 +74,7 @@ impl Client {
         match answer {
             Answer::Ok(job) => Some(job),
             Answer::Refused(_) | Answer::Unknown(_) => {
-                self.signals.recover().await;
+                sleep(RETRY_PAUSE).await;
                 None
             }
         }
@@ -114,10 +90,10 @@ impl Client {
             sleep(Duration::from_millis(self.dice.below(900))).await;
             let deadline = Instant::now() + RETRY_LIMIT;
             while !self.calls.cancel(job).await && Instant::now() < deadline {
-                self.signals.recover().await;
+                sleep(RETRY_PAUSE).await;
             }
         }
-        if self.follow(job).await == Some(State::Succeeded) {
+        if follow(&self.calls, job).await == Some(State::Succeeded) {
             self.read(job, &work.wants).await;
             if self.dice.once_in(4) {
                 self.read(job, &work.wants).await;
@@ -129,21 +105,6 @@ impl Client {
         }
     }
 
-    async fn follow(&mut self, job: &str) -> Option<State> {
-        let deadline = Instant::now() + RETRY_LIMIT;
-        while Instant::now() < deadline {
-            match self.calls.look(job, 1).await {
-                Lookup::Found(statement) if statement.state.has_ended() => {
-                    return Some(statement.state);
-                }
-                Lookup::Found(_) => {}
-                Lookup::NotFound => return None,
-                Lookup::NoResponse => self.signals.recover().await,
-            }
-        }
-        None
-    }
-
     async fn read(&mut self, job: &str, wants: &ExpectedEnd) {
         let deadline = Instant::now() + RETRY_LIMIT;
         while !self.calls.read(job, Some(wants)).await {
@@ -151,18 +112,23 @@ impl Client {
                 self.calls.cannot_be_read(job);
                 return;
             }
-            self.signals.recover().await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 }
 
-/// Reads the newest statements of all clients repeatedly, until the stop signal.
-pub(crate) async fn watch_all(calls: Calls, mut signals: Signals) {
-    while !signals.stopped() {
-        if calls.look_at_all().await {
-            sleep(WATCH_INTERVAL).await;
-        } else {
-            signals.recover().await;
+/// Waits for the final state of a statement. `None` if it is lost or does not end; the checkers report that.
+pub(crate) async fn follow(calls: &Calls, job: &str) -> Option<State> {
+    let deadline = Instant::now() + RETRY_LIMIT;
+    while Instant::now() < deadline {
+        match calls.look(job, 1).await {
+            Lookup::Found(statement) if statement.state.has_ended() => {
+                return Some(statement.state);
+            }
+            Lookup::Found(_) => {}
+            Lookup::NotFound => return None,
+            Lookup::NoResponse => sleep(RETRY_PAUSE).await,
         }
     }
+    None
 }

@@ -1,7 +1,8 @@
 //! One address for all nodes, like a load balancer for TCP. It tells when a certain call passes, and can lose its answer.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use anyhow::Result;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -13,22 +14,43 @@ use tokio::task::JoinSet;
 struct Wanted {
     text: &'static str,
     loses_answer: bool,
-    passed: oneshot::Sender<u16>,
+    passed: oneshot::Sender<u64>,
 }
 
 #[derive(Default)]
 pub(super) struct Balancer {
-    /// The port that new connections go to.
-    pub(super) target: AtomicU16,
+    /// The port of each node, in the order of their ids from 1.
+    ports: Vec<u16>,
+    /// The node that new connections go to.
+    target: AtomicU64,
     /// The number of HTTP responses that had begun when their node died.
     pub(super) cut_answers: AtomicUsize,
     wanted: Mutex<Option<Wanted>>,
-    /// Gets the port of the next node that begins an event stream.
-    pub(super) first_event: Mutex<Option<oneshot::Sender<u16>>>,
+    /// Gets the id of the next node that begins an event stream.
+    pub(super) first_event: Mutex<Option<oneshot::Sender<u64>>>,
 }
 
 impl Balancer {
-    pub(super) async fn serve(self: Arc<Self>, listener: TcpListener) {
+    /// Listens on the returned address until the runtime ends.
+    pub(super) async fn start(ports: Vec<u16>) -> Result<(Arc<Self>, SocketAddr)> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let address = listener.local_addr()?;
+        let balancer = Arc::new(Self {
+            ports,
+            target: AtomicU64::new(1),
+            ..Self::default()
+        });
+        tokio::spawn(Arc::clone(&balancer).serve(listener));
+        Ok((balancer, address))
+    }
+
+    /// Sends new connections to the node after this one.
+    pub(super) fn avoid(&self, id: u64) {
+        self.target
+            .store(id % self.ports.len() as u64 + 1, Ordering::Relaxed);
+    }
+
+    async fn serve(self: Arc<Self>, listener: TcpListener) {
         let mut connections = JoinSet::new();
         while let Ok((mut client, _)) = listener.accept().await {
             let balancer = Arc::clone(&self);
@@ -45,20 +67,20 @@ impl Balancer {
         }
     }
 
-    /// Waits for a call over HTTP that contains `text`. Returns the port of its node.
-    pub(super) async fn until_call(&self, text: &'static str, loses_answer: bool) -> Result<u16> {
-        let (passed, port) = oneshot::channel();
+    /// Waits for a call over HTTP that contains `text`. Returns the id of its node.
+    pub(super) async fn until_call(&self, text: &'static str, loses_answer: bool) -> Result<u64> {
+        let (passed, id) = oneshot::channel();
         *self.wanted.lock().await = Some(Wanted {
             text,
             loses_answer,
             passed,
         });
-        Ok(port.await?)
+        Ok(id.await?)
     }
 
     async fn forward(&self, client: &mut TcpStream, unsent: &mut usize) -> Result<()> {
-        let port = self.target.load(Ordering::Relaxed);
-        let mut node = TcpStream::connect(("127.0.0.1", port)).await?;
+        let id = self.target.load(Ordering::Relaxed);
+        let mut node = TcpStream::connect(("127.0.0.1", self.ports[id as usize - 1])).await?;
         node.set_nodelay(true)?;
         client.set_nodelay(true)?;
         let (mut call, mut answer) = (vec![0; 1 << 16], vec![0; 1 << 16]);
@@ -72,7 +94,7 @@ impl Balancer {
                     is_http |= text.starts_with("POST");
                     if let Some(wanted) = self.wanted.lock().await.take_if(|it| is_http && text.contains(it.text)) {
                         loses_answer = wanted.loses_answer;
-                        let _ = wanted.passed.send(port);
+                        let _ = wanted.passed.send(id);
                     }
                 }
                 read = node.read(&mut answer) => {
@@ -81,7 +103,7 @@ impl Balancer {
                     client.write_all(&answer[..length]).await?;
                     let has_event = || String::from_utf8_lossy(&answer[..length]).contains("\nretry: ");
                     if let Some(passed) = self.first_event.lock().await.take_if(|_| has_event()) {
-                        let _ = passed.send(port);
+                        let _ = passed.send(id);
                     }
                 }
             }

@@ -5,19 +5,15 @@
 //! as the state of its statement says. The master must never have had two servers of one
 //! session at the same time, and no driver may be left over.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
 use reqwest::{Method, RequestBuilder};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
 
-use super::steps::{count_markers, kill_and_restart, pause, try_send, until_progress};
+use super::steps::{count_markers, kill_and_restart, pause, try_send};
 use super::{Options, Scenario};
 use crate::dice::Dice;
+use crate::fault_loop::Client;
 use crate::harness::{Api, Cluster, Marker, Standalone, Statement, Submit, until_some};
 use crate::kill::targets::Targets;
 use crate::report::Report;
@@ -28,13 +24,13 @@ const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// Allowed overlap of a killed driver and its successor in the master's record: the master notices
 /// the death late.
 const OVERLAP_MS: u64 = 2_000;
-/// Maximum random pause between two kills. The wait for progress comes on top.
-const PAUSE_MS: u64 = 4_000;
-const PROGRESS_WITHIN: Duration = Duration::from_secs(20);
+/// Maximum pause between two kills. It is shorter than a launch, so the later kills of a burst can hit one.
+const PAUSE_MS: u64 = 15_000;
+const BURST: usize = 3;
 /// Error classes that a statement may end with if its driver was killed.
 const EXPECTED: [&str; 2] = ["LIBRA_OUTCOME_UNKNOWN", "LIBRA_SESSION_RESET"];
 
-/// Kills drivers, launches and coordinators of sessions with own servers: 100 kills (short: 5).
+/// Kills drivers, launches and coordinators of sessions with own servers: 100 kills (short: 3).
 #[derive(Debug, clap::Args)]
 pub(super) struct ExclusiveServers {
     /// Number of sessions, each with a client that works all the time.
@@ -42,39 +38,24 @@ pub(super) struct ExclusiveServers {
     sessions: u32,
 }
 
-/// The error class of each marker's statement. `None` = it has succeeded.
-type Marks = BTreeMap<String, Option<String>>;
-
 impl Scenario for ExclusiveServers {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let spark = Standalone::start(32, 20).await?;
         let table = tempfile::tempdir()?;
         let builder = Cluster::on(NOWHERE).isolated(self.sessions as usize + 2);
         let mut cluster = spark.configure_cluster(builder).start().await?;
-        let (stop, stopped) = watch::channel(false);
-        let ended = Arc::new(AtomicUsize::new(0));
-        let mut clients = JoinSet::new();
-        for number in 1..=self.sessions {
-            let client = Client {
-                session: format!("s-{number}"),
-                targets: Targets::all(&cluster.apis()),
-                // Spark's writers of one folder delete each other's temporary files.
-                table: table.path().join(number.to_string()).display().to_string(),
-                ended: Arc::clone(&ended),
-            };
-            clients.spawn(client.run(stopped.clone()));
-        }
-        let mut dice = Dice::new(options.seed, 0);
-        let progress = || ended.load(Ordering::Relaxed);
-        // On a busy machine, a short run would otherwise be over before the first insert.
-        until_progress(0, TIME_LIMIT, progress).await;
-        for _ in 0..options.count(5, 100) {
-            let before = progress();
-            pause(&mut dice, PAUSE_MS).await;
-            until_progress(before, PROGRESS_WITHIN, progress).await;
+        let writers = (1..=self.sessions).map(|number| Writer {
+            session: format!("s-{number}"),
+            targets: Targets::all(&cluster.apis()),
+            // Spark's writers of one folder delete each other's temporary files.
+            table: table.path().join(number.to_string()).display().to_string(),
+        });
+        let mut writers: Vec<_> = writers.collect();
+        let kill = async |turn: usize, dice: &mut Dice| {
+            pause(dice, PAUSE_MS).await;
             let node = dice.below(3) + 1;
-            let what = if dice.below(5) < 2 {
-                kill_and_restart(&mut cluster, node, &mut dice, 3_000).await?;
+            let what = if turn % BURST == 1 {
+                kill_and_restart(&mut cluster, node, dice, 3_000).await?;
                 "coordinator"
             } else {
                 let session = format!("s-{}", dice.below(self.sessions.into()) + 1);
@@ -90,38 +71,21 @@ impl Scenario for ExclusiveServers {
                     }
                 }
             };
-            report.add(format!("kills: {what}"), 1);
-        }
-        stop.send_replace(true);
-        let mut marks = Marks::new();
-        while let Some(client) = clients.join_next().await {
-            marks.extend(client??);
-        }
+            anyhow::Ok(format!("kill of a {what}"))
+        };
+        options
+            .fault_loop((3, 100), BURST)
+            .run(&mut writers, kill, report)
+            .await?;
         let files = format!("parquet.`{}/*`", table.path().display());
         let rows = count_markers(cluster.any()?, "reader", &files, TIME_LIMIT).await?;
-        check_marks(rows, &marks, report);
+        report.check_writes(rows);
         cluster.any()?.close_sessions().await?;
         if let Err(error) = spark.until_empty(TIME_LIMIT).await {
             report.broken(format!("left over: {error:#}"));
         }
         check_servers(&spark, report).await
     }
-}
-
-/// Compares the markers in the table with the outcomes of their statements.
-fn check_marks(mut rows: BTreeMap<String, u64>, marks: &Marks, report: &mut Report) {
-    for (marker, error) in marks {
-        match error.as_deref() {
-            None => report.add("inserts: succeeded", 1),
-            Some(class) if EXPECTED.contains(&class) => report.add(format!("inserts: {class}"), 1),
-            Some(class) => report.broken(format!("{marker} ended with {class}")),
-        }
-        report.check_once(marker, rows.remove(marker).unwrap_or(0), error.is_none());
-    }
-    for marker in rows.keys() {
-        report.broken(format!("nobody knows of {marker}"));
-    }
-    report.require("inserts: succeeded", 1);
 }
 
 /// Checks that no session had two servers at the same time.
@@ -144,37 +108,37 @@ async fn check_servers(spark: &Standalone, report: &mut Report) -> Result<()> {
 }
 
 /// Appends markers to its table, one after another.
-struct Client {
+struct Writer {
     session: String,
     targets: Targets,
     table: String,
-    /// Number of inserts that all clients have ended.
-    ended: Arc<AtomicUsize>,
 }
 
-impl Client {
-    async fn run(self, stopped: watch::Receiver<bool>) -> Result<Marks> {
-        let mut marks = Marks::new();
+impl Client for Writer {
+    async fn step(&mut self, report: &mut Report) -> Result<()> {
         let create = format!(
             "CREATE TABLE IF NOT EXISTS marks (marker STRING) USING parquet LOCATION '{}'",
             self.table
         );
-        while !*stopped.borrow() {
-            let marker = format!("m-{}", Marker::new());
-            let insert = format!("INSERT INTO marks VALUES ('{marker}')");
-            // A new driver does not know the tables of the previous one.
-            let ended = self.statement(&insert).await?;
-            let error = ended.error.map(|error| error.error_class);
-            if error.as_deref() == Some("TABLE_OR_VIEW_NOT_FOUND") {
-                self.statement(&create).await?;
-                continue;
-            }
-            marks.insert(marker, error);
-            self.ended.fetch_add(1, Ordering::Relaxed);
+        let marker = format!("m-{}", Marker::new());
+        let insert = format!("INSERT INTO marks VALUES ('{marker}')");
+        let mut ended = self.statement(&insert).await?;
+        // A new driver does not know the tables of the previous one.
+        while ended.error_class() == Some("TABLE_OR_VIEW_NOT_FOUND") {
+            self.statement(&create).await?;
+            ended = self.statement(&insert).await?;
         }
-        Ok(marks)
+        match ended.error_class() {
+            None => {}
+            Some(class) if EXPECTED.contains(&class) => report.add(format!("inserts: {class}"), 1),
+            Some(class) => report.broken(format!("{marker} ended with {class}")),
+        }
+        report.wrote(marker, ended.error.is_none());
+        Ok(())
     }
+}
 
+impl Writer {
     /// Runs a statement exactly once, even if coordinators die meanwhile.
     async fn statement(&self, code: &str) -> Result<Statement> {
         let key = format!("key-{}", Marker::new());

@@ -4,17 +4,17 @@
 //! **Invariants:** after a kill, each session has the settings and views that it had before. No write runs twice, and each
 //! successful write has run.
 
-use std::cell::RefCell;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use futures::future::{try_join, try_join_all};
+use anyhow::{Result, ensure};
+use futures::future::try_join_all;
 
 use super::steps::{self, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
-use crate::harness::{Api, Cluster, State, Statement, Submit, until};
+use crate::fault_loop::Client;
+use crate::harness::{Api, Cluster, State, Statement, Submit};
 use crate::report::Report;
 use crate::stub::engine::Settings;
 use crate::stub::server::StubSpark;
@@ -27,8 +27,7 @@ const MAX_DOWN_MS: u64 = 4_000;
 /// The coordinator with this id crashes with every hundredth kill. No user is connected to it.
 const CRASHING: u64 = 3;
 const KILLS_PER_CRASH: usize = 100;
-/// After so many kills, the next one waits until a user has read their state. On a busy machine none would get that far.
-const KILLS_PER_READ: usize = 5;
+const BURST: usize = 5;
 const READS: &str = "reads of settings and views";
 
 /// Kills stub servers of Spark while users change their sessions and write: 1,000 kills (short: 25).
@@ -43,18 +42,17 @@ pub(super) struct LostServers {
 }
 
 /// A user with a session of their own.
-struct User<'a, 'r> {
+struct User {
     api: Api,
     session: String,
     /// The values that the setting and the view can have. More than one only after an unknown outcome.
     values: [Vec<u64>; 2],
-    /// Each write, and whether it has certainly succeeded.
-    writes: Vec<(String, bool)>,
-    report: &'a RefCell<&'r mut Report>,
+    /// The SQL of each write.
+    writes: Vec<String>,
 }
 
-impl User<'_, '_> {
-    async fn run(&mut self, sql: &str) -> Result<Statement> {
+impl User {
+    async fn run(&self, sql: &str, report: &mut Report) -> Result<Statement> {
         let ended = self
             .api
             .run(&self.session, &Submit::sql(sql), TIME_LIMIT)
@@ -63,20 +61,21 @@ impl User<'_, '_> {
             Some(class) => class.to_owned(),
             None => format!("{:?}", ended.state).to_lowercase(),
         };
-        self.report
-            .borrow_mut()
-            .add(format!("statements: {end}"), 1);
+        report.add(format!("statements: {end}"), 1);
         Ok(ended)
     }
+}
 
+impl Client for User {
     /// Changes the setting or the view, reads both, and writes a row.
-    async fn work(&mut self, number: u64) -> Result<()> {
+    async fn step(&mut self, report: &mut Report) -> Result<()> {
+        let number = self.writes.len() as u64 + 1;
         let object = usize::from(number.is_multiple_of(2));
         let change = [
             format!("SET user.number = {number}"),
             format!("CREATE OR REPLACE TEMP VIEW mine AS SELECT {number}"),
         ];
-        let ended = self.run(&change[object]).await?;
+        let ended = self.run(&change[object], report).await?;
         let has_succeeded = ended.state == State::Succeeded;
         if has_succeeded {
             self.values[object].clear();
@@ -89,7 +88,7 @@ impl User<'_, '_> {
             if self.values[object].is_empty() {
                 continue;
             }
-            let mut read = self.run(query).await?;
+            let mut read = self.run(query, report).await?;
             while read.state != State::Succeeded {
                 // It has lost two servers.
                 ensure!(
@@ -97,9 +96,9 @@ impl User<'_, '_> {
                     "{query}: {:?}",
                     read.error
                 );
-                read = self.run(query).await?;
+                read = self.run(query, report).await?;
             }
-            self.report.borrow_mut().add(READS, 1);
+            report.add(READS, 1);
             let rows = serde_json::to_value(&read.result)?["rows"].clone();
             let value = rows[0]
                 .as_array()
@@ -107,12 +106,13 @@ impl User<'_, '_> {
             if !value.is_some_and(|value| self.values[object].contains(&value)) {
                 let (session, expected) = (&self.session, &self.values[object]);
                 let fault = format!("{session}, `{query}`: {rows}, not {expected:?}");
-                self.report.borrow_mut().broken(fault);
+                report.broken(fault);
             }
         }
         let write = format!("INSERT INTO written SELECT {number} /* {} */", self.session);
-        let written = self.run(&write).await?;
-        self.writes.push((write, written.state == State::Succeeded));
+        let written = self.run(&write, report).await?;
+        report.wrote(&write, written.state == State::Succeeded);
+        self.writes.push(write);
         Ok(())
     }
 }
@@ -132,60 +132,41 @@ impl Scenario for LostServers {
             .nodes(3);
         let cluster = cluster.start().await?;
         let apis = [cluster.api(1)?, cluster.api(2)?];
-        let report = &RefCell::new(report);
-        let has_ended = AtomicBool::new(false);
-        let users = (0..self.users).map(|number| {
-            let (api, has_ended) = (apis[number % apis.len()].clone(), &has_ended);
-            async move {
-                let mut user = User {
-                    api,
-                    session: format!("user-{number}"),
-                    values: Default::default(),
-                    writes: Vec::new(),
-                    report,
-                };
-                let mut number = 0;
-                while !has_ended.load(Ordering::Relaxed) {
-                    number += 1;
-                    user.work(number)
-                        .await
-                        .with_context(|| user.session.clone())?;
-                }
-                Ok::<_, anyhow::Error>(user)
-            }
+        let users = (0..self.users).map(|number| User {
+            api: apis[number % apis.len()].clone(),
+            session: format!("user-{number}"),
+            values: Default::default(),
+            writes: Vec::new(),
         });
-        let kills = async {
-            let mut dice = Dice::new(options.seed, 0);
-            for kill in 0..options.count(25, 1_000) {
-                pause(&mut dice, MAX_PAUSE_MS).await;
-                let server = &servers[dice.below(servers.len() as u64) as usize];
-                server.configure(|settings| settings.restart_ms = dice.below(MAX_DOWN_MS));
-                server.restart_driver();
-                report.borrow_mut().add("kills: Spark server", 1);
-                if kill % KILLS_PER_CRASH == 0 {
-                    cluster.crash(CRASHING)?;
-                }
-                let reads = || report.borrow().count(READS);
-                let before = reads();
-                if kill % KILLS_PER_READ == 0 {
-                    until("a read", TIME_LIMIT, || async { Ok(reads() > before) }).await?;
-                }
+        let mut users: Vec<_> = users.collect();
+        let kill = async |turn: usize, dice: &mut Dice| {
+            pause(dice, MAX_PAUSE_MS).await;
+            let server = &servers[dice.below(servers.len() as u64) as usize];
+            server.configure(|settings| settings.restart_ms = dice.below(MAX_DOWN_MS));
+            server.restart_driver();
+            if turn.is_multiple_of(KILLS_PER_CRASH) {
+                cluster.crash(CRASHING)?;
             }
-            has_ended.store(true, Ordering::Relaxed);
-            Ok::<_, anyhow::Error>(())
+            anyhow::Ok("kill of a Spark server".to_owned())
         };
-        let (users, ()) = try_join(try_join_all(users), kills).await?;
+        options
+            .fault_loop((25, 1_000), BURST)
+            .run(&mut users, kill, report)
+            .await?;
+        let mut executions = BTreeMap::new();
         for user in users {
             let moves = user.api.session(&user.session).await?.moves.len();
-            let mut report = report.borrow_mut();
             report.add("moves of sessions", moves);
-            for (write, succeeded) in user.writes {
+            for write in user.writes {
                 let runs = servers
                     .iter()
                     .map(|server| server.ledger(|it| it.count_of_code(&write)));
-                report.check_once(&write, runs.sum::<usize>() as u64, succeeded);
+                let runs: usize = runs.sum();
+                executions.insert(write, runs as u64);
             }
         }
+        report.check_writes(executions);
+        report.require(READS, 1);
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! The scenarios of `libra-chaos`. Each injects faults while users work, and then checks Libra's promises.
 //!
-//! A scenario is a struct with its own options that implements [`Scenario`]. It gets the shared [`Options`], uses the
-//! common [`steps`], and fills in a [`Report`].
+//! A scenario is a struct with its own options that implements [`Scenario`]. It gets the shared [`Options`], runs a
+//! [`FaultLoop`] with the common [`steps`], and fills in a [`Report`].
 //!
 //! **Invariant:** only the report decides the verdict. A scenario that ends with an error does not pass.
 
@@ -12,7 +12,6 @@ mod commits;
 mod compare;
 mod connect;
 mod exclusive_servers;
-mod kill;
 pub mod lake;
 mod lost_servers;
 mod mcp;
@@ -32,7 +31,8 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures::future::LocalBoxFuture;
 
 use crate::chaos::{Delay, check};
-use crate::harness::Marker;
+use crate::dice::seed;
+use crate::fault_loop::FaultLoop;
 use crate::report::Report;
 
 /// All scenarios. `--help` shows the first paragraph of each struct's comment.
@@ -43,7 +43,6 @@ const SCENARIOS: &[Entry] = &[
     entry::<compare::Compare>("compare"),
     entry::<connect::Connect>("connect"),
     entry::<exclusive_servers::ExclusiveServers>("exclusive-servers"),
-    entry::<kill::Kill>("kill"),
     entry::<lake::Lake>("lake"),
     entry::<lost_servers::LostServers>("lost-servers"),
     entry::<mcp::Mcp>("mcp"),
@@ -65,9 +64,8 @@ struct Options {
     /// A short run.
     #[arg(long)]
     short: bool,
-    /// The seed of an earlier run, to repeat its faults and its work [default: random].
-    #[arg(long, env = "LIBRA_TEST_SEED", hide_default_value = true)]
-    #[arg(default_value_t = Marker::new().number() % 1_000_000_000)]
+    /// The seed of an earlier run, to repeat its faults and its work [default: LIBRA_TEST_SEED, or 1].
+    #[arg(long, default_value_t = seed(), hide_default_value = true)]
     seed: u64,
     /// The size of the run. The description of the scenario says what is counted.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
@@ -87,6 +85,15 @@ impl Options {
     fn count(&self, short: usize, full: usize) -> usize {
         self.count
             .map_or(self.pick(short, full), |count| count as usize)
+    }
+
+    /// A loop with [`Self::count`] faults, in bursts of this length.
+    fn fault_loop(&self, (short, full): (usize, usize), burst: usize) -> FaultLoop {
+        FaultLoop {
+            seed: self.seed,
+            faults: self.count(short, full),
+            burst,
+        }
     }
 }
 
@@ -141,7 +148,7 @@ fn command() -> Command {
         .arg_required_else_help(true)
 }
 
-/// Runs a scenario for a test, such as `kill --short --seed 3`. Not for `cluster` and `prove`, which restart the program.
+/// Runs a scenario for a test, such as `mcp --short`. `cluster` and `prove` need `--loopback`, or they restart the program.
 ///
 /// # Errors
 /// If the line names no scenario, or has a wrong option.

@@ -1,4 +1,4 @@
-//! Steps that several scenarios take.
+//! The clients, faults and queries that several scenarios share.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,9 @@ use anyhow::{Context, Result};
 use reqwest::RequestBuilder;
 
 use crate::dice::Dice;
-use crate::harness::{Api, Cluster, Reply, Submit, sleep_for, until};
+use crate::fault_loop::Client;
+use crate::harness::{Api, Cluster, GroupProcess, Reply, Submit, sleep_for, until};
+use crate::report::Report;
 use crate::scene::succeeded;
 
 /// Sleeps for a random time below `max_ms`.
@@ -27,9 +29,26 @@ pub(super) async fn kill_and_restart(
     cluster.restart(id).await
 }
 
-/// Waits until `count` exceeds `before`. The wait has a limit, so that kills also hit processes that start.
-pub(super) async fn until_progress(before: usize, limit: Duration, count: impl Fn() -> usize) {
-    let _ = until("progress", limit, || async { Ok(count() > before) }).await;
+/// A program that works by itself, and prints a line `step OUTCOME` after each step.
+impl Client for &GroupProcess {
+    async fn step(&mut self, _: &mut Report) -> Result<()> {
+        let program = *self;
+        let before = printed_steps(program)?.len();
+        until(
+            "the next step of a program",
+            Duration::from_secs(180),
+            || async { Ok(printed_steps(program)?.len() > before) },
+        )
+        .await
+        .with_context(|| program.tail(40))
+    }
+}
+
+/// The outcome of each step that a program has printed.
+pub(super) fn printed_steps(program: &GroupProcess) -> Result<Vec<String>> {
+    let printed = program.printed()?;
+    let steps = printed.lines().filter_map(|it| it.strip_prefix("step "));
+    Ok(steps.map(str::to_owned).collect())
 }
 
 /// Sends a request. `None` if a client would send it again: there was no response, or one that asks for a retry.

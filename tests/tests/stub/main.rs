@@ -3,13 +3,12 @@
 mod admin_cli;
 mod agents;
 mod black_box;
+mod chaos;
 mod cluster;
 mod dev;
 mod failover;
 mod flood;
-mod kills;
 mod livy;
-mod lost_servers;
 mod nginx;
 mod pools;
 mod process;

@@ -10,8 +10,8 @@ pub mod sandbox;
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_scenario_kill_uses_the_products_failpoints() {
-        for (name, _) in libra_tests::kill::POINTS {
+    fn chaos_uses_the_products_failpoints() {
+        for (name, _) in libra_tests::chaos::FAIL_POINTS {
             assert!(
                 libra_actors::failpoint::NAMES.contains(name),
                 "{name} is no failpoint"

@@ -3,32 +3,33 @@
 //! - [`prober`]: one client for each probed session. Shows when the session is available.
 //! - [`watcher`]: reads sessions and lists of statements on any node.
 //! - [`register`]: writes and reads numbers, to check that reads are linearizable.
-//! - [`pools`]: submits more statements to each pool than there are slots.
 //! - [`crate::kill`] has the clients that run all kinds of statements, and those that retry a
 //!   request once.
 //!
 //! **Invariant:** every client has its own random numbers, derived from the seed, and every wait
 //! has a limit.
 
-mod pools;
 mod prober;
 mod register;
 mod watcher;
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::Fault;
 use crate::dice::Dice;
 use crate::evidence::{Dialect, History, Micros, Recorder};
+use crate::fault_loop;
 use crate::harness::{Api, sleep_for, until};
 use crate::kill::RetryingClients;
 use crate::kill::calls::Calls;
-use crate::kill::client::{Client, Signals};
+use crate::kill::client::{Client, Stop};
 use crate::kill::targets::Targets;
+use crate::report::Report;
 
 /// Request timeout of clients that measure availability.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -36,11 +37,15 @@ const SHORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 const LONG_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for clients to finish their statements after the stop signal.
 const FINISH_WITHIN: Duration = Duration::from_secs(150);
+/// Time limit for all sessions to complete a probe, including the time of a fault.
+const SERVED_WITHIN: Duration = Duration::from_secs(180);
 /// Time limit for creating a session.
 const CREATED_WITHIN: Duration = Duration::from_secs(30);
 /// Number of clients that run all kinds of statements, and of those that retry once.
 const WORKERS: usize = 2;
 const ONCE: usize = 2;
+/// With more workers, a fail point hits all kinds of statements, and not mostly probes.
+const FAIL_POINT_WORKERS: usize = 8;
 /// Pause between two statements of a probing client, in ms.
 const PROBE_PAUSE_MS: u64 = 100;
 const LONG_PROBE_PAUSE_MS: u64 = 500;
@@ -57,8 +62,7 @@ pub(super) struct ClientOptions {
     /// Pools to keep full. If there are any, no other statements are submitted.
     pub(super) pools: Vec<String>,
     pub(super) slots: usize,
-    /// Produce few results, because all of them are copied again after each fault.
-    pub(super) few_results: bool,
+    pub(super) fault: Fault,
 }
 
 /// The running clients.
@@ -94,19 +98,17 @@ impl Clients {
         };
         this.make_sessions().await?;
         register::make(&this.calls).await?;
-        // Clients keep trying during outages: for them, the cluster is always up.
-        let up = watch::channel(true).1;
-        let signals = Signals { up, stop: stopped };
         if this.options.pools.is_empty() {
-            this.work(&signals);
-            let twice = this.options.dialect == Dialect::Stub && !this.options.few_results;
+            this.work(&stopped);
+            let twice =
+                this.options.dialect == Dialect::Stub && !this.options.fault.copies_all_anew();
             this.once = twice.then(|| {
                 RetryingClients::noting(&targets, ONCE, Some("once"), &recorder, LONG_TIMEOUT)
             });
         } else {
-            this.fill_pools(&signals);
+            this.fill_pools(&stopped);
         }
-        this.probe(&signals);
+        this.probe(&stopped);
         Ok(this)
     }
 
@@ -136,49 +138,55 @@ impl Clients {
         Dice::new(self.options.seed, stream as u64)
     }
 
-    fn probe(&mut self, signals: &Signals) {
+    fn probe(&mut self, stop: &Stop) {
         for (n, session) in self.options.sessions.clone().iter().enumerate() {
             let calls = self.client(session, n, SHORT_TIMEOUT);
-            let rest_ms = if self.options.few_results {
+            // Few results, if all of them are copied again after each fault.
+            let rest_ms = if self.options.fault.copies_all_anew() {
                 LONG_PROBE_PAUSE_MS
             } else {
                 PROBE_PAUSE_MS
             };
-            let probing = prober::run(calls, self.options.dialect, rest_ms, signals.clone());
+            let probing = prober::run(calls, self.options.dialect, rest_ms, stop.clone());
             self.clients.spawn(probing);
         }
         let watching = watcher::run(
             self.client("probe-1", 1, SHORT_TIMEOUT),
             self.options.sessions.clone(),
             self.dice(900),
-            signals.clone(),
+            stop.clone(),
         );
         self.clients.spawn(watching);
         for n in 0..WRITERS {
             let calls = self.client("probe-1", n, SHORT_TIMEOUT);
-            let writing = register::run(calls, n as u64, self.dice(800 + n), signals.clone());
+            let writing = register::run(calls, n as u64, self.dice(800 + n), stop.clone());
             self.clients.spawn(writing);
         }
     }
 
-    fn work(&mut self, signals: &Signals) {
-        for n in 1..=WORKERS {
+    fn work(&mut self, stop: &Stop) {
+        let workers = if self.options.fault == Fault::FailPoints {
+            FAIL_POINT_WORKERS
+        } else {
+            WORKERS
+        };
+        for n in 1..=workers {
             let client = Client {
-                calls: self.client(&format!("worker-{n}"), n, LONG_TIMEOUT),
+                calls: self.client(&format!("worker-{}", n % WORKERS), n, LONG_TIMEOUT),
                 dice: self.dice(n),
                 dialect: self.options.dialect,
-                signals: signals.clone(),
+                stop: stop.clone(),
             };
             self.clients.spawn(client.run());
         }
     }
 
-    fn fill_pools(&mut self, signals: &Signals) {
+    fn fill_pools(&mut self, stop: &Stop) {
         for pool in self.options.pools.clone() {
             // Enough clients to fill all slots, and some that queue.
             for n in 0..self.options.slots + 2 {
                 let calls = self.client(&format!("pool-{}", n % 4), n, LONG_TIMEOUT);
-                let filling = pools::run(calls, pool.clone(), signals.clone());
+                let filling = prober::fill_pool(calls, pool.clone(), stop.clone());
                 self.clients.spawn(filling);
             }
         }
@@ -204,7 +212,11 @@ impl Clients {
     pub(super) async fn all_served(&self, since: Micros, limit: Duration) -> bool {
         let served = |history: &History| {
             self.options.sessions.iter().all(|session| {
-                let mut newest = history.served.iter().rev();
+                let mut newest = history
+                    .served
+                    .iter()
+                    .rev()
+                    .take_while(|s| s.span.ended >= since);
                 newest.any(|s| s.session == *session && s.span.began >= since)
             })
         };
@@ -228,6 +240,15 @@ impl Clients {
             .await
             .context("clients did not finish what they had begun")?;
         Ok(wrong)
+    }
+}
+
+/// The clients work by themselves. A step is a probe of each session.
+impl fault_loop::Client for &Clients {
+    async fn step(&mut self, _: &mut Report) -> Result<()> {
+        let served = self.all_served(self.recorder().now(), SERVED_WITHIN).await;
+        ensure!(served, "a session was unavailable for {SERVED_WITHIN:?}");
+        Ok(())
     }
 }
 

@@ -11,7 +11,7 @@ use crate::dice::Dice;
 use crate::evidence::{Outcome, RegisterRead, RegisterWrite};
 use crate::harness::{PoolList, until};
 use crate::kill::calls::{Calls, outcome};
-use crate::kill::client::Signals;
+use crate::kill::client::Stop;
 
 /// Pools whose weights are the registers.
 const KEYS: [&str; 2] = ["register-1", "register-2"];
@@ -35,9 +35,9 @@ pub(super) async fn make(calls: &Calls) -> Result<()> {
     Ok(())
 }
 
-pub(super) async fn run(calls: Calls, client: u64, mut dice: Dice, signals: Signals) {
+pub(super) async fn run(calls: Calls, client: u64, mut dice: Dice, stop: Stop) {
     let mut value = client * VALUES_PER_CLIENT + FIRST;
-    while !signals.stopped() {
+    while !*stop.borrow() {
         if dice.once_in(3) {
             value += 1;
             let at = usize::from(dice.once_in(2));

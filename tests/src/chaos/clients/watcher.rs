@@ -9,12 +9,12 @@ use crate::dice::Dice;
 use crate::evidence::{NewestSeen, OwnerSeen};
 use crate::harness::{Session, StatementList};
 use crate::kill::calls::Calls;
-use crate::kill::client::Signals;
+use crate::kill::client::Stop;
 
 const PAUSE_MS: u64 = 25;
 
-pub(super) async fn run(calls: Calls, sessions: Vec<String>, mut dice: Dice, signals: Signals) {
-    while !signals.stopped() {
+pub(super) async fn run(calls: Calls, sessions: Vec<String>, mut dice: Dice, stop: Stop) {
+    while !*stop.borrow() {
         let at = usize::try_from(dice.below(sessions.len() as u64)).unwrap_or(0);
         let Some(session) = sessions.get(at) else {
             return;

@@ -18,7 +18,7 @@ const REQUIRED_TOOLS: [&str; 5] = ["unshare", "nsenter", "ip", "nft", "mount"];
 ///
 /// # Errors
 /// If the program cannot be restarted.
-pub(in super::super) fn enter(loopback: Option<&str>, seed: u64) -> Result<Place> {
+pub(in super::super) fn enter(loopback: Option<&str>) -> Result<Place> {
     if let Some(why) = loopback {
         return Ok(Place::Loopback(why.to_owned()));
     }
@@ -42,7 +42,6 @@ pub(in super::super) fn enter(loopback: Option<&str>, seed: u64) -> Result<Place
         .arg(me)
         .args(std::env::args_os().skip(1))
         .env(RESTARTED_VARIABLE, "1")
-        .env("LIBRA_TEST_SEED", seed.to_string())
         .exec();
     bail!("unshare: {error}")
 }

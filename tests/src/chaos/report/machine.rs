@@ -1,10 +1,7 @@
 //! The machine on which a run measured its numbers.
 
-use serde::Serialize;
-
 /// The machine, the build and the date.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in super::super) struct Machine {
     /// Processors.
     pub(super) cpus: usize,

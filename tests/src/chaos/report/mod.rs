@@ -1,4 +1,4 @@
-//! The results of the runs: one row for each fault, as text and as JSON.
+//! The results of the runs: one row for each fault.
 //!
 //! **Invariant:** every number of a row is computed from its evidence alone, so a history file
 //! gives the same row again.
@@ -10,25 +10,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use serde::Serialize;
 
 use super::Fault;
 use super::fault::{MeasuredFrom, SessionScope};
 use crate::checkers::{Class, Finding, Minimums, Verdict, findings, gaps};
 use crate::evidence::file::Head;
-use crate::evidence::{Evidence, Injection, Micros, Outcome};
+use crate::evidence::{Evidence, Injection, Micros};
 use crate::figures::quantile;
 
 pub(super) use machine::Machine;
 
 /// Minimums for each injection, below which a run is inconclusive.
-const MIN_PROBES: usize = 20;
-const MIN_ACKNOWLEDGED: usize = 25;
-const MIN_CALLS_PER_SECOND: usize = 8;
+pub(super) const MIN_PROBES: usize = 20;
+pub(super) const MIN_ACKNOWLEDGED: usize = 25;
 
 /// Statistics of times, in ms.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Times {
     /// Number of samples.
     pub samples: usize,
@@ -41,8 +38,7 @@ pub struct Times {
 }
 
 /// Results of one fault.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone)]
 pub struct Row {
     /// Name of the fault.
     pub fault: String,
@@ -50,8 +46,6 @@ pub struct Row {
     pub seed: u64,
     /// Number of completed injections.
     pub injections: usize,
-    /// Number of planned injections.
-    pub wanted: usize,
     /// Start of the measured times: the fault, or its end.
     pub from: &'static str,
     /// Measured sessions: the victim's, all others, all.
@@ -64,10 +58,6 @@ pub struct Row {
     pub in_time: Option<bool>,
     /// Slowest response of a node without a majority, in ms, and whether all responses were 503.
     pub refused: Option<(f64, bool)>,
-    /// Numbers of calls that succeeded, were refused, or had an unknown outcome.
-    pub calls: [usize; 3],
-    /// Statements that were acknowledged.
-    pub acknowledged: usize,
     /// Acknowledged statements that had not ended when a fault began, over all injections.
     pub in_flight: usize,
     /// Acknowledged statements that were lost.
@@ -82,15 +72,12 @@ pub struct Row {
     pub failed_after_retry: usize,
     /// Result of every check.
     pub findings: Vec<Finding>,
-    /// Why the run was aborted, if it was.
-    pub broken: Option<String>,
     /// Overall verdict.
     pub verdict: Verdict,
 }
 
 /// Results of a whole run.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone)]
 pub(super) struct Table {
     /// The machine that the run used.
     pub(super) machine: Machine,
@@ -111,20 +98,11 @@ impl Row {
             injections: head.wanted,
             served: MIN_PROBES,
             acknowledged: MIN_ACKNOWLEDGED,
-            calls_per_second: MIN_CALLS_PER_SECOND,
         };
         let findings = findings(evidence, &minimums);
         let count = |classes: &[Class]| {
             let all = findings.iter().flat_map(|finding| &finding.violations);
             all.filter(|v| classes.contains(&v.class)).count()
-        };
-        let history = &evidence.history;
-        let calls = |outcome| {
-            history
-                .calls
-                .iter()
-                .filter(|c| c.outcome == outcome)
-                .count()
         };
         let fault = Fault::from_str(&head.fault, false).ok();
         let (from, whose) = fault.map_or((MeasuredFrom::Fault, SessionScope::All), Fault::measured);
@@ -141,7 +119,6 @@ impl Row {
             fault: head.fault.clone(),
             seed: head.seed,
             injections: evidence.injections.len(),
-            wanted: head.wanted,
             from: match from {
                 MeasuredFrom::Fault => "the fault",
                 MeasuredFrom::Return => "its end",
@@ -155,8 +132,6 @@ impl Row {
             served_again,
             after_its_end: times(evidence, |injection| (injection.healed, SessionScope::All)),
             refused: refused(&evidence.injections),
-            calls: [Outcome::Ok, Outcome::Refused, Outcome::Unknown].map(calls),
-            acknowledged: crate::checkers::acknowledged(history).len(),
             in_flight: evidence.injections.iter().map(|i| i.in_flight).sum(),
             lost: count(&[Class::Lost]),
             doubled: count(&[Class::Doubled, Class::Key]),
@@ -168,7 +143,6 @@ impl Row {
                 .map(|i| i.failed_after_retry)
                 .sum(),
             findings,
-            broken: head.broken.clone(),
             verdict,
         }
     }

@@ -11,16 +11,20 @@ mod network;
 mod sessions;
 mod syscalls;
 
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
 use super::act::Action;
 use super::rig::Rig;
-use crate::harness::{GroupProcess, sleep_for, until};
+use crate::harness::{GroupProcess, Libra, sleep_for, until_some};
 
 /// Time limit for a process to end by itself.
-const ENDS_WITHIN: Duration = Duration::from_secs(20);
+const ENDS_WITHIN: Duration = Duration::from_secs(90);
+/// The signal that ends a process at a fail point.
+const SIGABRT: i32 = 6;
 /// Pause between two nodes of a rolling restart.
 const ROLL_PAUSE: Duration = Duration::from_millis(500);
 
@@ -42,6 +46,16 @@ pub(super) async fn begin(rig: &mut Rig, action: &Action, seed: u64) -> Result<A
     match action {
         Action::Kill(nodes) => kill(rig, nodes)?,
         Action::Crash(node) => rig.cluster.crash(*node)?,
+        Action::FailPoints(node, points, start_ms) => {
+            crash_at_each(rig.cluster.node_mut(*node)?, points).await?;
+            rig.cluster.spawn(*node)?;
+            sleep_for(Duration::from_millis(*start_ms)).await;
+            ensure!(
+                rig.cluster.node_mut(*node)?.exited()?.is_none(),
+                "node {node} ended while it started"
+            );
+            rig.cluster.kill9(*node)?;
+        }
         Action::ForgeReports(times) => {
             for _ in 0..*times {
                 rig.cluster.forge_crash_reports().await?;
@@ -55,7 +69,7 @@ pub(super) async fn begin(rig: &mut Rig, action: &Action, seed: u64) -> Result<A
         Action::SlowSync(node, millis) => tracer = Some(syscalls::slow(rig, *node, *millis).await?),
         Action::FailSync(node) => {
             let failing = syscalls::fail(rig, *node).await?;
-            ended_by_itself(rig, *node).await?;
+            ended_by_itself(rig.cluster.node_mut(*node)?, "a failed fsync").await?;
             drop(failing);
         }
         Action::PowerCut(nodes) | Action::Lose(nodes, _) => {
@@ -100,7 +114,7 @@ impl ActiveFault {
                 }
                 restart_if_ended(rig, *node)?;
             }
-            Action::FailSync(node) => start(rig, &[*node])?,
+            Action::FailSync(node) | Action::FailPoints(node, ..) => start(rig, &[*node])?,
             Action::PowerCut(nodes) => {
                 for node in nodes {
                     rig.ground.disks()?.power_on(*node).await?;
@@ -174,12 +188,25 @@ async fn roll(rig: &mut Rig, nodes: &[u64]) -> Result<()> {
     Ok(())
 }
 
-async fn ended_by_itself(rig: &mut Rig, node: u64) -> Result<()> {
-    let libra = rig.cluster.node_mut(node)?;
-    let what = format!("node {node} to end as its fsync failed");
-    until(&what, ENDS_WITHIN, || {
-        let exited = libra.exited();
-        async move { Ok(exited?.is_some()) }
-    })
-    .await
+/// Kills a node, and lets it crash with each value of `FAILPOINTS`. At the end it is down.
+async fn crash_at_each(node: &mut Libra, points: &[String]) -> Result<()> {
+    node.kill()?;
+    // A watchdog would restart it with the same fail point.
+    node.set_env("LIBRA_NODE_WATCHDOG", Some("false"));
+    for point in points {
+        node.set_env("FAILPOINTS", Some(point));
+        node.spawn()?;
+        node.set_env("FAILPOINTS", None);
+        let status = ended_by_itself(node, point).await?;
+        ensure!(
+            status.signal() == Some(SIGABRT),
+            "the node ended with {status}, not at {point}"
+        );
+    }
+    Ok(())
+}
+
+async fn ended_by_itself(node: &mut Libra, cause: &str) -> Result<ExitStatus> {
+    let what = format!("the node to end at {cause}");
+    until_some(&what, ENDS_WITHIN, || std::future::ready(node.exited())).await
 }

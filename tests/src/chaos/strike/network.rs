@@ -62,7 +62,7 @@ fn between_proxies(rig: &Rig, fault: NetworkFault) -> Result<()> {
         | NetworkFault::FromSpark(_)
         | NetworkFault::Lossy(..)
         | NetworkFault::Slow(..) => {
-            bail!("not on the loopback interface: {fault}")
+            bail!("not on the loopback interface: {fault:?}")
         }
     }
     Ok(())

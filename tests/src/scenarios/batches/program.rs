@@ -82,19 +82,13 @@ impl Program {
         }
     }
 
-    /// Whether the program of the batch with this name has begun.
-    #[must_use]
-    pub fn has_begun(&self, name: &str) -> bool {
-        self.notes.join(name).exists()
-    }
-
     /// How often the program has run, by the name of the batch.
     ///
     /// # Errors
     /// If the notes cannot be read.
-    pub fn runs(&self) -> Result<BTreeMap<String, usize>> {
+    pub fn runs(&self) -> Result<BTreeMap<String, u64>> {
         let count =
-            |path: &Path| -> Result<usize> { Ok(fs::read_to_string(path)?.lines().count()) };
+            |path: &Path| -> Result<u64> { Ok(fs::read_to_string(path)?.lines().count() as u64) };
         let mut runs = BTreeMap::new();
         for note in fs::read_dir(&self.notes)? {
             let note = note?;
@@ -127,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_that_is_missing_or_twice_in_another_order_is_found() {
+    fn finds_missing_and_reordered_lines_in_a_log() {
         let log = "WARNING: x\nline 1 of a\nline 2 of a\n";
         assert_eq!(missing_line(log, "a", 2), None);
         assert_eq!(missing_line(log, "a", 3).as_deref(), Some("line 3 of a"));

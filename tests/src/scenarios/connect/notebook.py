@@ -1,7 +1,7 @@
 """A notebook of `libra-chaos connect`: `notebook.py TARGET NUMBER SEED FOLDER`.
 
 Runs cells one after another, until FOLDER has a file `stop`. TARGET has the addresses of all coordinators, in gRPC's
-form for a name with several addresses. Prints the beginning and the result of each cell as lines of JSON.
+form for a name with several addresses. Prints the id of its session, and the outcome of each cell.
 """
 
 import json
@@ -32,14 +32,6 @@ COLUMNS = 7
 LONG_ROWS, LONG_ROW_BYTES = 50_000, 1_000
 UPLOAD_BYTES = 20_000_000
 TEXTS, TEXT_BYTES = 400, 5_000
-
-
-def say(**event):
-    print(json.dumps(event), flush=True)
-
-
-def now():
-    return int(time.time() * 1000)
 
 
 class Calls(grpc.UnaryStreamClientInterceptor, grpc.StreamUnaryClientInterceptor):
@@ -159,8 +151,9 @@ CELLS = {short: 5, long: 4, insert: 3, action: 3, download: 3, slow: 1, upload: 
 def next_cell(dice):
     """Chooses the kind of cell that the next kill waits for, if no other notebook has taken it. Otherwise a random one."""
     try:
-        wanted = (FOLDER / "wanted").read_text()
-        (FOLDER / "wanted").unlink()
+        taken = (FOLDER / "wanted").rename(FOLDER / f"taken-{NUMBER}")
+        wanted = taken.read_text()
+        taken.rename(FOLDER / f"begun-{NUMBER}")
         return globals()[wanted]
     except FileNotFoundError:
         return dice.choices(list(CELLS), CELLS.values())[0]
@@ -172,7 +165,7 @@ def main():
     builder.add_interceptor(calls)
     spark = SparkSession.builder.channelBuilder(builder).create()
     spark.sql(f"CREATE TABLE {TABLE} (marker BIGINT, slept STRING) USING parquet")
-    say(session=spark.session_id)
+    print(f"session {spark.session_id}", flush=True)
     dice = random.Random(SEED * 1000 + NUMBER)
     # Markers have 18 digits, and the ranges of different cells do not overlap.
     marker = 10**17 + NUMBER * 10**14
@@ -180,17 +173,17 @@ def main():
         cell = next_cell(dice)
         marker += 10**4
         calls.forget()
-        say(cell=cell.__name__, marker=marker, begun=now())
         error = None
         try:
             cell(spark, marker, dice)
         except Exception as caught:
             error = f"{type(caught).__name__}: {caught}"[:2000]
-        say(marker=marker, ended=now(), error=error, operations=calls.ids,
-            attached=calls.attached, sent=calls.sent, uploads=calls.uploads)
+        repeats = {"reattached operations": calls.attached, "repeated plans": calls.sent, "repeated uploads": max(calls.uploads - 1, 0)}
+        outcome = dict(kind=cell.__name__, marker=marker, error=error, operations=calls.ids, repeats=repeats)
+        print(f"step {json.dumps(outcome)}", flush=True)
         time.sleep(dice.choice((0, 0, 0.2)))
     spark.stop()
-    say(stopped=now())
+    print("notebook stopped", flush=True)
 
 
 if __name__ == "__main__":

@@ -2,23 +2,22 @@
 
 mod client;
 
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::cell::Cell;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::balancer::Balancer;
 use super::steps::{kill_and_restart, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
+use crate::fault_loop;
 use crate::harness::{Cluster, SparkServer, tokens_of_users};
 use crate::report::Report;
-use client::{Client, KINDS, job_in};
+use client::{Client, KINDS, TIME_LIMIT, job_in};
 
 const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 /// Each write takes longer than this, so that the kill comes before its answer.
@@ -46,16 +45,9 @@ impl Scenario for Mcp {
             .await?;
         let tokens: Value =
             serde_json::from_str(&tokens_of_users(cluster.node(1)?, ADMIN_TOKEN).await?)?;
-        let (balancer, listener) = (
-            Arc::new(Balancer::default()),
-            TcpListener::bind("127.0.0.1:0").await?,
-        );
-        let url = format!("http://{}/mcp", listener.local_addr()?);
-        balancer
-            .target
-            .store(rest_port(&cluster, 1)?, Ordering::Relaxed);
-        let mut serving = JoinSet::new();
-        serving.spawn(Arc::clone(&balancer).serve(listener));
+        let ports = (1..=3).map(|id| rest_port(&cluster, id));
+        let (balancer, address) = Balancer::start(ports.collect::<Result<_>>()?).await?;
+        let url = format!("http://{address}/mcp");
         let start = |kind, user: &str| {
             Client::start(
                 kind,
@@ -74,20 +66,27 @@ impl Scenario for Mcp {
             clients.len(),
         );
 
-        let mut dice = Dice::new(options.seed, 0);
-        for marker in 0..options.count(5, 30) {
-            let client = &mut clients[marker % KINDS.len()];
-            write_through_kill(client, marker, &mut cluster, &balancer, &mut dice).await?;
-            let count = json!({"sql": "SELECT count(*) FROM markers WHERE marker = ?", "parameters": [marker]});
-            let count = admin.finish("query", count, "succeeded").await?;
-            report.check_once(
-                &marker.to_string(),
-                count.lines().last().unwrap_or_default().parse()?,
-                true,
-            );
-            report.add(format!("kills: {}", client.kind), 1);
-        }
-        Ok(())
+        let waiting_kill = Cell::new(None);
+        let writer = Writer {
+            clients,
+            admin,
+            marker: 0,
+            balancer: &balancer,
+            waiting_kill: &waiting_kill,
+        };
+        let kill = async |_: usize, dice: &mut Dice| {
+            let (passed, first_event) = oneshot::channel::<u64>();
+            waiting_kill.set(Some(passed));
+            let node = timeout(TIME_LIMIT, first_event).await??;
+            balancer.avoid(node);
+            pause(dice, WRITE_MS / 2).await;
+            kill_and_restart(&mut cluster, node, dice, 3_000).await?;
+            anyhow::Ok("kill during a write".to_owned())
+        };
+        options
+            .fault_loop((5, 30), 1)
+            .run(&mut [writer], kill, report)
+            .await
     }
 }
 
@@ -162,34 +161,37 @@ async fn read(client: &mut Client, cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The client must get its answer. Then it repeats the call, as a model might.
-async fn write_through_kill(
-    client: &mut Client,
+/// Writes through one client at a time, because a call can be resumed only after its first event.
+struct Writer<'a> {
+    /// The first one writes. Each kill hits the next one.
+    clients: Vec<Client>,
+    admin: Client,
     marker: usize,
-    cluster: &mut Cluster,
-    balancer: &Balancer,
-    dice: &mut Dice,
-) -> Result<()> {
-    let insert =
-        json!({"sql": "INSERT INTO markers SELECT ? + min(id) FROM pause", "parameters": [marker]});
-    let (passed, first_event) = oneshot::channel();
-    *balancer.first_event.lock().await = Some(passed);
-    let kill = async {
-        let port = first_event.await?;
-        let node = (1..=3)
-            .find(|it| rest_port(cluster, *it).ok() == Some(port))
-            .context("no such node")?;
-        balancer
-            .target
-            .store(rest_port(cluster, node % 3 + 1)?, Ordering::Relaxed);
-        pause(dice, WRITE_MS).await;
-        kill_and_restart(cluster, node, dice, 3_000).await
-    };
-    tokio::try_join!(client.finish("execute", insert.clone(), "succeeded"), kill)?;
-    client
-        .finish("execute", insert, "not run again")
-        .await
-        .map(drop)
+    balancer: &'a Balancer,
+    /// A kill that waits for the node of the next write.
+    waiting_kill: &'a Cell<Option<oneshot::Sender<u64>>>,
+}
+
+impl fault_loop::Client for Writer<'_> {
+    /// The client must get its answer. Then it repeats the call, as a model might.
+    async fn step(&mut self, report: &mut Report) -> Result<()> {
+        if let Some(kill) = self.waiting_kill.take() {
+            self.clients.rotate_left(1);
+            *self.balancer.first_event.lock().await = Some(kill);
+        }
+        self.marker += 1;
+        let (client, marker) = (&mut self.clients[0], self.marker);
+        let call = |sql: &str| json!({"sql": sql, "parameters": [marker]});
+        for expected in ["succeeded", "not run again"] {
+            let insert = call("INSERT INTO markers SELECT ? + min(id) FROM pause");
+            client.finish("execute", insert, expected).await?;
+        }
+        let count = call("SELECT count(*) FROM markers WHERE marker = ?");
+        let count = self.admin.finish("query", count, "succeeded").await?;
+        let rows = count.lines().last().unwrap_or_default().parse()?;
+        report.check_once(&format!("write {marker} of {}", client.kind), rows, true);
+        Ok(())
+    }
 }
 
 fn rest_port(cluster: &Cluster, node: u64) -> Result<u16> {

@@ -2,20 +2,17 @@
 //!
 //! **Invariant:** a driver repeats a call only once. So all clients finish a step between two faults.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use tokio::net::TcpListener;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::balancer::Balancer;
-use super::steps::{count_markers, kill_and_restart, pause};
+use super::steps::{count_markers, kill_and_restart, pause, printed_steps};
 use super::{Options, Scenario};
 use crate::dice::Dice;
-use crate::harness::{Cluster, GroupProcess, HiveDriver, Profile, SparkServer, Submit, until};
+use crate::harness::{Cluster, GroupProcess, HiveDriver, Profile, SparkServer, Submit};
 use crate::report::Report;
 
 const STEP_WITHIN: Duration = Duration::from_secs(180);
@@ -35,7 +32,7 @@ const CLIENTS: [(&str, HiveDriver, &str); 3] = [
     ("carol", HiveDriver::Hive2, ""),
 ];
 
-/// Kills the coordinator of Hive's JDBC drivers, and loses answers: 100 times each (short: 5).
+/// Kills the coordinator of Hive's JDBC drivers, and loses answers, in turn: 200 faults (short: 10).
 #[derive(Debug, clap::Args)]
 pub(super) struct Thrift {}
 
@@ -52,77 +49,34 @@ impl Scenario for Thrift {
             .await?;
         let create = Submit::sql("CREATE TABLE markers (marker STRING) USING csv");
         cluster.any()?.run("default", &create, STEP_WITHIN).await?;
-        let ports = cluster
-            .ids()
-            .into_iter()
-            .map(|id| Ok((id, cluster.node(id)?.thrift())));
-        let ports: Vec<_> = ports.collect::<Result<_>>()?;
-        let (balancer, listener) = (
-            Arc::new(Balancer::default()),
-            TcpListener::bind("127.0.0.1:0").await?,
-        );
-        balancer.target.store(ports[0].1, Ordering::Relaxed);
+        let ports = (1..=3).map(|id| Ok(cluster.node(id)?.thrift()));
+        let (balancer, address) = Balancer::start(ports.collect::<Result<_>>()?).await?;
         let (folder, mut clients) = (tempfile::tempdir()?, Vec::new());
         for (user, driver, transport) in CLIENTS {
             let mut java = driver.java("src/scenarios/thrift/Load.java")?;
-            java.args([
-                &format!("jdbc:hive2://{}/{transport}", listener.local_addr()?),
-                user,
-            ]);
+            java.args([&format!("jdbc:hive2://{address}/{transport}"), user]);
             clients.push(GroupProcess::start(user, java, &folder.path().join(user))?);
         }
-        let mut serving = JoinSet::new();
-        serving.spawn(Arc::clone(&balancer).serve(listener));
-
-        let mut dice = Dice::new(options.seed, 0);
-        for call in CALLS.into_iter().cycle().take(options.count(5, 100)) {
-            for loses_answer in [true, false] {
-                until_all_go_on(&clients).await?;
-                let port = timeout(STEP_WITHIN, balancer.until_call(call, loses_answer)).await??;
-                let at = ports
-                    .iter()
-                    .position(|it| it.1 == port)
-                    .context("no such node")?;
-                balancer
-                    .target
-                    .store(ports[(at + 1) % ports.len()].1, Ordering::Relaxed);
-                if loses_answer {
-                    report.add(format!("lost answers: {call}"), 1);
-                } else {
-                    pause(&mut dice, 20).await;
-                    kill_and_restart(&mut cluster, ports[at].0, &mut dice, 1_000).await?;
-                    report.add(format!("kills: {call}"), 1);
-                }
+        let fault = async |turn: usize, dice: &mut Dice| {
+            let (call, loses_answer) = (CALLS[turn / 2 % CALLS.len()], turn.is_multiple_of(2));
+            let node = timeout(STEP_WITHIN, balancer.until_call(call, loses_answer)).await??;
+            balancer.avoid(node);
+            if loses_answer {
+                return Ok(format!("lost answer to {call}"));
             }
-        }
-        until_all_go_on(&clients).await?;
+            pause(dice, 20).await;
+            kill_and_restart(&mut cluster, node, dice, 1_000).await?;
+            anyhow::Ok(format!("kill during {call}"))
+        };
+        let mut programs: Vec<_> = clients.iter().collect();
+        options
+            .fault_loop((10, 200), 1)
+            .run(&mut programs, fault, report)
+            .await?;
         let cut_answers = balancer.cut_answers.load(Ordering::Relaxed);
         clients.iter().for_each(GroupProcess::kill_group);
         check(&cluster, &clients, cut_answers, report).await
     }
-}
-
-/// The outcome and the marker of each step of a client so far.
-fn steps_of(client: &GroupProcess) -> Result<Vec<(String, String)>> {
-    let printed = client.printed()?;
-    let steps = printed
-        .lines()
-        .filter_map(|it| it.strip_prefix("step ")?.split_once(' '));
-    Ok(steps
-        .map(|(outcome, marker)| (outcome.to_owned(), marker.to_owned()))
-        .collect())
-}
-
-async fn until_all_go_on(clients: &[GroupProcess]) -> Result<()> {
-    let before: Vec<_> = clients.iter().map(steps_of).collect::<Result<_>>()?;
-    for (client, before) in clients.iter().zip(before) {
-        until("the next step of a client", STEP_WITHIN, || async {
-            Ok(steps_of(client)?.len() > before.len())
-        })
-        .await
-        .with_context(|| client.tail(20))?;
-    }
-    Ok(())
 }
 
 async fn check(
@@ -131,29 +85,30 @@ async fn check(
     cut_answers: usize,
     report: &mut Report,
 ) -> Result<()> {
-    let mut written = count_markers(cluster.any()?, "default", "markers", STEP_WITHIN).await?;
+    let written = count_markers(cluster.any()?, "default", "markers", STEP_WITHIN).await?;
     let mut errors = Vec::new();
-    for (client, (_, driver, transport)) in clients.iter().zip(CLIENTS) {
+    for (client, (user, driver, transport)) in clients.iter().zip(CLIENTS) {
         let name = format!(
             "{driver:?}, {}",
             if transport == HTTP { "HTTP" } else { "binary" }
         );
-        for (outcome, marker) in steps_of(client)? {
+        let steps = printed_steps(client)?;
+        // The client was killed during this step.
+        report.wrote(format!("{user}-{}", steps.len()), false);
+        for (number, step) in steps.iter().enumerate() {
+            let (outcome, detail) = step.split_once(' ').context("a step without a marker")?;
+            report.wrote(format!("{user}-{number}"), outcome == "wrote");
             report.add(format!("{name}: {outcome}"), 1);
-            match outcome.as_str() {
-                "wrote" => report.check_once(&marker, written.remove(&marker).unwrap_or(0), true),
-                "wrong" => report.broken(format!("{marker} got wrong rows without an error")),
-                "failed" if transport == HTTP => errors.push(marker),
+            match outcome {
+                "wrong" => report.broken(format!("{detail} got wrong rows without an error")),
+                "failed" if transport == HTTP => errors.push(detail.to_owned()),
                 _ => {}
             }
         }
         report.require(&format!("{name}: wrote"), 1);
         report.require(&format!("{name}: read"), 1);
     }
-    report.add("writes that took effect without an answer", written.len());
-    for (marker, times) in written {
-        report.check_once(&marker, times, false);
-    }
+    report.check_writes(written);
     report.add("answers that had begun when their node died", cut_answers);
     if errors.len() > cut_answers {
         report.broken(format!("errors over HTTP: {errors:#?}"));

@@ -15,7 +15,7 @@ use libra_api::{Batch, BatchState, SubmitBatchRequest};
 use libra_tests::harness::{
     Api, Cluster, Libra, SparkServer, Standalone, Submit, until, until_some,
 };
-use libra_tests::scenarios::batches::{Program, ended, missing_line, running, submit};
+use libra_tests::scenarios::batches::{Program, ended, missing_line, submit};
 use reqwest::{Body, Method};
 use submission_server::ForgetfulServer;
 
@@ -100,7 +100,7 @@ async fn log(api: &Api, batch: &Batch) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_python_programs_run_as_with_spark_submit() -> Result<()> {
+async fn long_real_python_programs_run_as_with_spark_submit() -> Result<()> {
     let (spark, reader) = try_join(Standalone::start(8, 8), start_reader()).await?;
     let cluster = spark.configure_cluster(Cluster::on(UNREACHABLE_SPARK).isolated(1));
     let cluster = cluster.start().await?;
@@ -193,7 +193,8 @@ async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_programs_run_once_whoever_is_killed() -> Result<()> {
+async fn real_programs_run_once_through_a_lost_submission_and_kills_of_driver_and_leader()
+-> Result<()> {
     let program = Program::compile()?;
     let spark = Standalone::start(8, 8).await?;
     let server = ForgetfulServer::start(spark.submission_port()).await?;
@@ -215,9 +216,12 @@ async fn long_real_programs_run_once_whoever_is_killed() -> Result<()> {
     );
 
     let second = submit(&api, &program.batch("second", LINES, 20_000)).await?;
-    running(&api, &second.batch_id, TIME_LIMIT).await?;
     until("the program to run", TIME_LIMIT, || async {
-        Ok(program.runs()?.contains_key("second"))
+        let shown: Batch = api
+            .get(&format!("batches/{}", second.batch_id))
+            .await?
+            .json(&[200])?;
+        Ok(shown.state == BatchState::Running && program.runs()?.contains_key("second"))
     })
     .await?;
     for (driver, _) in spark.batch_drivers()? {
@@ -239,7 +243,7 @@ async fn long_real_programs_run_once_whoever_is_killed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_programs_stop_when_they_must() -> Result<()> {
+async fn long_real_a_cancel_or_a_timeout_stops_a_program() -> Result<()> {
     const HOUR_MS: u64 = 3_600_000;
     let program = Program::compile()?;
     let spark = Standalone::start(8, 8).await?;
@@ -287,4 +291,11 @@ async fn long_real_programs_stop_when_they_must() -> Result<()> {
     ensure!(class.as_deref() == Some("LIBRA_TIMEOUT"), "{limited:?}");
     ensure!(!program.runs()?.contains_key("queued"), "it has run");
     spark.until_empty(TIME_LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_programs_run_once_through_random_kills() -> Result<()> {
+    libra_tests::scenarios::run("batches --short")
+        .await?
+        .passed()
 }

@@ -90,3 +90,10 @@ async fn real_a_query_that_waits_goes_on_when_its_coordinator_is_killed() -> Res
     assert_eq!(notebook.value().await?, json!(marker.number()));
     spark.rest.ran(marker, 1).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_no_cell_fails_or_runs_twice_while_coordinators_are_killed() -> Result<()> {
+    libra_tests::scenarios::run("connect --short")
+        .await?
+        .passed()
+}

@@ -30,21 +30,26 @@ fn driver_pids(libra: &Libra) -> Result<Vec<u32>> {
     Ok(found)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_drivers_on_this_machine_outlive_the_coordinator_but_not_for_ever() -> Result<()>
-{
+/// Starts a coordinator whose drivers outlive it for this time.
+async fn start(outlives_minutes: f64) -> Result<Libra> {
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
-    let mut libra = Libra::on(UNREACHABLE_SPARK)
+    Libra::on(UNREACHABLE_SPARK)
         .set("libra.session.mode", "ISOLATED")
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", home)
         .set("spark.launch.config", r#"{"spark.driver.memory": 700m}"#)
-        .set("spark.launch.outlives-minutes", "0.1")
+        .set("spark.launch.outlives-minutes", outlives_minutes)
         // Relative to the working directory.
         .set("libra.node.data-dir", "my data, #1 [ü]%20")
         .env("SPARK_LOCAL_IP", "127.0.0.1")
         .start()
-        .await?;
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn real_a_local_driver_survives_a_coordinator_restart_and_ends_with_its_session() -> Result<()>
+{
+    let mut libra = start(1.0).await?;
     let conf = json!({"spark.pyspark.python": "/opt/python"});
     let ann = json!({"sessionId": "ann", "conf": conf});
     create_session(&libra.api, &ann).await?.expect(&[201])?;
@@ -76,9 +81,12 @@ async fn long_real_drivers_on_this_machine_outlive_the_coordinator_but_not_for_e
     until("the driver to end with its session", TIME_LIMIT, || async {
         Ok(driver_pids(&libra)?.is_empty())
     })
-    .await?;
+    .await
+}
 
-    // If the coordinator does not come back, the driver ends after its last statement.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_a_driver_without_a_coordinator_ends_after_its_last_statement() -> Result<()> {
+    let mut libra = start(0.1).await?;
     let slow = Submit::sql("SELECT reflect('java.lang.Thread', 'sleep', bigint(15000))");
     let slow = libra.api.submit("bob", &slow).await?;
     until("Spark to run the statement", TIME_LIMIT, || async {

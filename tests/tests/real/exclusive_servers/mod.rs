@@ -25,7 +25,7 @@ async fn create_session(api: &Api, body: &Value) -> Result<Reply> {
 /// Each session has its own server, and a fault in one does not affect the other: the first loses its driver, the
 /// second its coordinator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_sessions_have_servers_of_their_own_and_share_no_fate() -> Result<()> {
+async fn long_real_a_fault_of_one_exclusive_server_does_not_affect_another() -> Result<()> {
     // The id of each session, and the memory of its executors in MiB.
     let sessions: &[(&str, u32)] = &[("ann", 512), ("bob", 576)];
     let spark = Standalone::start(16, 16).await?;
@@ -116,4 +116,11 @@ async fn real_sessions_have_servers_of_their_own_and_share_no_fate() -> Result<(
         ensure!(deleted.status == 204, "{}", deleted.text());
     }
     spark.until_empty(TIME_LIMIT).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_no_row_is_lost_or_doubled_while_drivers_are_killed() -> Result<()> {
+    libra_tests::scenarios::run("exclusive-servers --short --sessions 1")
+        .await?
+        .passed()
 }

@@ -10,8 +10,8 @@ use super::{TIME_LIMIT, UNREACHABLE_SPARK, create_session};
 const FALLBACK: &str = "so spark-submit launches a server";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_a_full_cluster_is_waited_for_and_wrong_settings_end_with_sparks_reason() -> Result<()>
-{
+async fn long_real_a_full_cluster_is_waited_for_and_wrong_settings_end_with_sparks_reason()
+-> Result<()> {
     let spark = Standalone::start(4, 4).await?;
     let log = wait_and_fail(&spark).await?;
     ensure!(!log.contains(FALLBACK), "{log}");

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::evidence::{Dialect, Execution, Executions};
-use crate::harness::{SharedSpark, SparkRest, until_some};
+use crate::harness::{SparkRest, until_some};
 use crate::stub::process::StubProcess;
 use crate::stub::speakers::Turn;
 
@@ -19,14 +19,11 @@ const LISTED_WITHIN: Duration = Duration::from_secs(20);
 
 /// The source of the record.
 #[derive(Debug)]
-pub struct Referee(Source);
-
-#[derive(Debug)]
-enum Source {
+pub(super) enum Referee {
     /// The stub's ledger.
     Stub(Arc<StubProcess>),
     /// A real Spark's REST API. It forgets old executions, so `known` keeps those that were read
-    /// after each kill.
+    /// after each fault.
     Spark {
         rest: SparkRest,
         known: BTreeMap<u64, String>,
@@ -34,26 +31,11 @@ enum Source {
 }
 
 impl Referee {
-    /// Uses the ledger of a stub.
-    #[must_use]
-    pub fn stub(stub: &Arc<StubProcess>) -> Self {
-        Self(Source::Stub(Arc::clone(stub)))
-    }
-
-    /// Uses the record of a real Spark.
-    #[must_use]
-    pub fn spark(spark: &SharedSpark) -> Self {
-        Self(Source::Spark {
-            rest: spark.rest.clone(),
-            known: BTreeMap::new(),
-        })
-    }
-
     /// SQL dialect of the server.
-    pub(crate) fn dialect(&self) -> Dialect {
-        match self.0 {
-            Source::Stub(_) => Dialect::Stub,
-            Source::Spark { .. } => Dialect::Spark,
+    pub(super) fn dialect(&self) -> Dialect {
+        match self {
+            Self::Stub(_) => Dialect::Stub,
+            Self::Spark { .. } => Dialect::Spark,
         }
     }
 
@@ -61,10 +43,10 @@ impl Referee {
     ///
     /// # Errors
     /// If Spark does not respond.
-    pub(crate) async fn look(&mut self) -> Result<()> {
-        match &mut self.0 {
-            Source::Stub(_) => Ok(()),
-            Source::Spark { rest, known } => {
+    pub(super) async fn look(&mut self) -> Result<()> {
+        match self {
+            Self::Stub(_) => Ok(()),
+            Self::Spark { rest, known } => {
                 // Spark returns 404 if it drops an old execution while it creates the list.
                 let all = until_some("Spark's list of executions", LISTED_WITHIN, || async {
                     Ok(rest.all_executions().await.ok())
@@ -80,10 +62,10 @@ impl Referee {
     ///
     /// # Errors
     /// If Spark does not respond.
-    pub(crate) async fn executions(&mut self) -> Result<Executions> {
+    pub(super) async fn executions(&mut self) -> Result<Executions> {
         self.look().await?;
-        match &self.0 {
-            Source::Stub(stub) => {
+        match self {
+            Self::Stub(stub) => {
                 let ran = stub.executions().await?.into_iter();
                 let ran = ran.map(|execution| Execution {
                     text: execution.code,
@@ -93,7 +75,7 @@ impl Referee {
                 });
                 Ok(Executions(ran.collect()))
             }
-            Source::Spark { known, .. } => {
+            Self::Spark { known, .. } => {
                 let ran = known.values().map(|text| Execution {
                     text: text.clone(),
                     ..Execution::default()
@@ -108,10 +90,10 @@ impl Referee {
     ///
     /// # Errors
     /// If the stub does not answer.
-    pub(crate) async fn turns(&self) -> Result<Vec<Turn>> {
-        match &self.0 {
-            Source::Stub(stub) => stub.speakers().await,
-            Source::Spark { .. } => Ok(Vec::new()),
+    pub(super) async fn turns(&self) -> Result<Vec<Turn>> {
+        match self {
+            Self::Stub(stub) => stub.speakers().await,
+            Self::Spark { .. } => Ok(Vec::new()),
         }
     }
 }

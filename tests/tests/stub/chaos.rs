@@ -1,0 +1,94 @@
+//! Short runs of the program `libra-chaos`. They are judged by counts, not by recovery times.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use libra_tests::harness::SharedSpark;
+use libra_tests::scenarios;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_libra-chaos");
+
+/// Runs a scenario, which must pass. Returns the folder with its report and histories.
+fn run(name: &str, line: &str) -> Result<PathBuf> {
+    let report = Path::new(env!("CARGO_TARGET_TMPDIR"))
+        .join("chaos")
+        .join(name);
+    let status = Command::new(PROGRAM)
+        .args(line.split(' '))
+        .arg("--report")
+        .arg(&report)
+        .status()?;
+    ensure!(status.success(), "{line}: {status}; see {report:?}");
+    Ok(report)
+}
+
+#[test]
+fn a_cluster_survives_a_kill_a_network_cut_and_session_moves() -> Result<()> {
+    let report = run(
+        "three-faults",
+        "cluster --count 1 --faults leader-kill,raft-cut,session-moves",
+    )?;
+    let history = report.join("raft-cut.json");
+    let check = || Command::new(PROGRAM).arg("check").arg(&history).status();
+    ensure!(check()?.success(), "the history does not pass again");
+
+    let mut changed: serde_json::Value = serde_json::from_slice(&std::fs::read(&history)?)?;
+    changed[1]["slots"] = 1.into();
+    std::fs::write(&history, changed.to_string())?;
+    ensure!(
+        check()?.code() == Some(1),
+        "exceeded slots are not detected"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_crash_at_each_fail_point_loses_nothing_and_runs_nothing_twice() -> Result<()> {
+    run("fail-points", "cluster --count 1 --faults fail-points").map(drop)
+}
+
+#[test]
+fn sessions_keep_their_state_while_spark_servers_are_killed() -> Result<()> {
+    run(
+        "lost-servers",
+        "lost-servers --count 15 --servers 2 --users 4",
+    )
+    .map(drop)
+}
+
+/// The report names the faults that this machine cannot inject.
+#[test]
+fn long_a_cluster_survives_each_fault_of_the_short_run() -> Result<()> {
+    run("short", "cluster --short --count 1").map(drop)
+}
+
+#[test]
+fn long_real_crashes_and_kills_lose_nothing_and_run_nothing_twice() -> Result<()> {
+    let (spark, ui) = (
+        SharedSpark::find()?.address,
+        std::env::var("LIBRA_TEST_SPARK_UI")?,
+    );
+    let line = format!(
+        "cluster --count 1 --faults fail-points,owner-kill,all-kill --slots 6 --spark {spark} --spark-ui {ui}"
+    );
+    run("real", &line).map(drop)
+}
+
+#[test]
+fn long_the_checkers_detect_safeties_that_are_off() -> Result<()> {
+    run("prove", "prove --only read-index,slot-referee").map(drop)
+}
+
+#[tokio::test]
+async fn the_help_describes_the_scenarios() {
+    let help = scenarios::run("--help").await.unwrap_err().to_string();
+    for name in "batches cluster connect exclusive-servers lost-servers mcp prove thrift".split(' ')
+    {
+        let line = help.lines().find(|line| line.trim().starts_with(name));
+        assert!(line.is_some_and(|line| !line.contains("options")), "{help}");
+        // Clap checks the options of a scenario when it shows them.
+        let own = scenarios::run(&format!("{name} --help")).await.unwrap_err();
+        assert!(own.to_string().contains("--seed"), "{own}");
+    }
+}
