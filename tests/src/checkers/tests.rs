@@ -108,7 +108,7 @@ impl Run {
 }
 
 #[test]
-fn a_run_that_went_well_is_not_blamed() {
+fn a_correct_run_has_no_violations() {
     let mut run = Run::well();
     run.submit(Answer::Unknown("reset".into()));
     run.submit(Answer::Ok("job-1".into()));
@@ -170,7 +170,7 @@ fn two_statements_of_one_key_are_seen() {
 }
 
 #[test]
-fn what_was_refused_must_not_be_there() {
+fn detects_a_statement_whose_submit_was_refused() {
     let mut run = Run::well();
     run.evidence.history.submits.clear();
     run.submit(Answer::Refused("429".into()));
@@ -261,7 +261,7 @@ fn owned(epoch: u64, owner: u64, began: u64, ended: u64) -> OwnerSeen {
 }
 
 #[test]
-fn who_is_cut_off_lets_its_lease_go_before_its_sessions_are_anothers() {
+fn detects_a_lease_that_is_held_after_its_sessions_moved() {
     let of = |held: bool, node: u64, began: u64| {
         let mut run = Run::well();
         run.evidence.history.owners = vec![owned(1, 1, 90, 95), owned(2, 2, 140, 150)];
@@ -286,7 +286,7 @@ fn who_is_cut_off_lets_its_lease_go_before_its_sessions_are_anothers() {
 }
 
 #[test]
-fn who_is_cut_off_holds_no_lease_longer_than_one_lasts() {
+fn detects_a_lease_that_an_isolated_node_holds_too_long() {
     let of = |last: u64| {
         let mut run = Run::well();
         let said = [(1_000, true), (last, true), (last + 50_000, false)];
@@ -308,7 +308,7 @@ fn who_is_cut_off_holds_no_lease_longer_than_one_lasts() {
 }
 
 #[test]
-fn spark_hears_nobody_under_an_older_epoch() {
+fn detects_calls_to_spark_under_an_old_epoch() {
     let of = |turns: &[(u64, u64, u64, u64)]| {
         let mut run = Run::well();
         let turns = turns.iter().map(|(node, epoch, from_ms, until_ms)| Turn {
@@ -494,7 +494,7 @@ fn served(session: &str, began: u64, ended: u64) -> Served {
 }
 
 #[test]
-fn a_gap_lasts_until_a_session_serves_what_is_asked_after_the_fault() {
+fn downtime_lasts_until_a_probe_after_the_fault_succeeds() {
     let injection = Injection {
         began: 100,
         healed: 500,
@@ -546,7 +546,7 @@ fn too_little_is_unknown_and_no_service_is_a_violation() {
 }
 
 #[test]
-fn an_end_that_an_older_owner_said_behind_a_move_is_seen() {
+fn detects_an_end_committed_by_a_former_owner() {
     let logged = |index, ordinal, session: &str, epoch, what| Logged {
         index,
         ordinal,
@@ -596,7 +596,7 @@ fn a_log_of_which_nothing_was_read_is_no_pass() {
 }
 
 #[test]
-fn what_was_written_is_what_users_were_told() {
+fn written_rows_must_match_the_reported_state() {
     // State, error class, rows written of 25, and what is wrong.
     let cases = [
         ("succeeded", None, 25, None),
