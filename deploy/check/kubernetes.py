@@ -288,7 +288,7 @@ def servers_come_and_go_with_the_load():
         "TOKENS": json.dumps({"admin": os.environ["LIBRA_TOKEN"], **tokens}),
         # The name of the node does not resolve, and the JDBC driver would look it up.
         "SPARK_LOCAL_IP": "127.0.0.1",
-        "PYTHONPATH": str(pathlib.Path(os.environ["SPARK_HOME"]).parent),
+        "PYTHONPATH": f"{SERVER_GROUPS.parents[3]}/python:{pathlib.Path(os.environ['SPARK_HOME']).parent}",
     }
     url = os.environ["LIBRA_URL"]
     command = [f"{os.environ['LIBRA_TEST_CLIENTS']}/bin/python", "-B", SERVER_GROUPS, "day", "spare", "end", "--rest", url]

@@ -3,10 +3,10 @@
 Importing it needs only the standard library. Spark's workers may not have it, so a UDF must not use it.
 """
 
-from .checks import equal, eventually, fails, run_cases, seed, wait_until
-from .clients import DENIED, HttpError, Rest, StatementError, fetch_json, has_ended, request, spark_session
+from .checks import IS_LONG, equal, eventually, fails, long_only, run_cases, seed, wait_until
+from .clients import DENIED, HttpError, JdbcShell, LivySession, Rest, StatementError, fetch_json, has_ended, request, spark_session
 
 __all__ = [
-    "DENIED", "HttpError", "Rest", "StatementError", "equal", "eventually", "fails", "fetch_json", "has_ended", "request",
-    "run_cases", "seed", "spark_session", "wait_until",
+    "DENIED", "IS_LONG", "HttpError", "JdbcShell", "LivySession", "Rest", "StatementError", "equal", "eventually", "fails",
+    "fetch_json", "has_ended", "long_only", "request", "run_cases", "seed", "spark_session", "wait_until",
 ]

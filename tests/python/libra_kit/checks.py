@@ -7,6 +7,9 @@ import sys
 import time
 import traceback
 
+# Tests whose names begin with `long_` give their scripts this last argument.
+IS_LONG = sys.argv[-1] == "--long"
+
 
 def seed():
     """The seed of everything random in a test."""
@@ -45,6 +48,12 @@ def eventually(look, expected, what, seconds=60):
     equal(found, expected, what)
 
 
+def long_only(case):
+    """Marks a case that `run_cases` runs only in the long form of its script."""
+    case.is_long = True
+    return case
+
+
 def run_cases(cases):
     """Runs all cases, prints their times and failures, and ends the process. It fails if no case has run.
 
@@ -57,7 +66,9 @@ def run_cases(cases):
         for case in cases:
             function, *arguments = [case] if callable(case) else case
             name = " ".join([function.__name__, *(it for it in arguments[:2] if isinstance(it, str))])
-            if re.search(os.environ.get("LIBRA_TEST_CASES", ""), name):
+            if hasattr(function, "is_long") and not IS_LONG:
+                print(f"only with --long: {name}")
+            elif re.search(os.environ.get("LIBRA_TEST_CASES", ""), name):
                 passed.append(_passes(name, function, arguments))
     except BaseException:
         traceback.print_exc()

@@ -1,9 +1,14 @@
-"""Clients of the REST API, the endpoint for agents, and Spark Connect."""
+"""Clients of the REST API, the endpoint for agents, Livy, and Spark Connect."""
 
 import json
 import re
+import subprocess
 import urllib.error
 import urllib.request
+from importlib.util import find_spec
+from pathlib import Path
+
+from .checks import wait_until
 
 DENIED = "LIBRA_PERMISSION_DENIED"
 _WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -105,8 +110,50 @@ class Rest:
         return text
 
 
+class LivySession:
+    """A SQL session on Livy's port at HOST:PORT. `fields` are added to the request that opens it."""
+
+    def __init__(self, address, token, **fields):
+        self.url, self.headers = f"http://{address}/sessions", {"Authorization": f"Bearer {token}"}
+        opened = self.call("POST", body={"kind": "sql", **fields})
+        self.url += f"/{opened['id']}"
+
+    def call(self, method, path="", body=None):
+        return fetch_json(method, self.url + path, body, self.headers)
+
+    def sql(self, sql):
+        """Returns the rows, or raises `StatementError`."""
+        number = self.call("POST", "/statements", {"code": sql})["id"]
+        output = wait_until(sql, lambda: self.call("GET", f"/statements/{number}")["output"], seconds=1800)
+        if output["status"] != "ok":
+            raise StatementError(output)
+        return output["data"]["application/json"]["data"]
+
+
+class JdbcShell:
+    """Spark's own JDBC driver in a `process`, which ends with its input. `url` begins with sc://."""
+
+    PROGRAM = Path(__file__).with_name("JdbcShell.java")
+
+    def __init__(self, url):
+        jars = Path(find_spec("pyspark").origin).with_name("jars")
+        # The driver's classes come first, because Spark has older ones with the same names.
+        path = ":".join(map(str, [*jars.glob("connect-repl/spark-connect-client-*.jar"), jars / "*"]))
+        opens = [f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in ("java.nio", "sun.util.calendar")]
+        command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", *opens, "-cp", path, self.PROGRAM, f"jdbc:{url}"]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def first_value(self, sql):
+        """Returns it as text, or raises `StatementError`."""
+        print(sql, file=self.process.stdin, flush=True)
+        line = self.process.stdout.readline()
+        if not line or line.startswith("error: "):
+            raise StatementError(line or "the JDBC program has ended")
+        return line.strip()
+
+
 def spark_session(url):
     """A new session of PySpark. PySpark is imported only here, because that takes seconds."""
-    from pyspark.sql.connect.session import SparkSession
+    from pyspark.sql import SparkSession
 
     return SparkSession.builder.remote(url).create()

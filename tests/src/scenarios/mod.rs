@@ -16,7 +16,7 @@ pub mod lake;
 mod lost_servers;
 mod mcp;
 pub mod preemption;
-mod server_groups;
+pub mod server_groups;
 mod steps;
 mod thrift;
 

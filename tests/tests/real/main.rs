@@ -14,6 +14,7 @@ mod lake;
 mod livy;
 mod lost_server;
 mod mcp;
+mod plugin_version;
 mod pools;
 mod profile;
 mod proto_descriptors;

@@ -3,15 +3,12 @@
 import json
 import os
 import subprocess
-import sys
 import time
-from pathlib import Path
 
 from adbc_driver_flightsql import dbapi
 
-sys.path.append(str(Path(__file__).parents[2] / "src/scenarios/preemption"))
-from pool_client import active, call, cancel_all, current, get_text, rows_of, run, running_tasks, session
-from pool_client import set_pool, submit, until, until_tasks
+from libra_kit import fails, long_only, run_cases, wait_until
+from libra_kit.pools import api, cancel_all, run, running_tasks, session, set_pool, submit, until_tasks
 
 
 def sleeping(tasks, ms=3_600_000, rows_per_task=1):
@@ -25,10 +22,10 @@ def admin(*words):
 
 def until_waits(statement, words=""):
     def look():
-        waiting = current(statement).get("waitingFor", {})
+        waiting = api.current(statement).get("waitingFor", {})
         return waiting.get("reason") == "core" and words in waiting.get("message", "") and waiting
 
-    return until(f"{statement['jobId']} waits for a core ({words})", look)
+    return wait_until(f"{statement['jobId']} waits for a core ({words})", look)
 
 
 def take_cores(sql):
@@ -41,13 +38,13 @@ def an_interactive_query_has_a_slot_and_a_core():
     take_cores(sleeping(5))
     for _ in range(11):
         submit(sleeping(5), "low-priority")
-    assert len(active("running")) == 9
+    assert len(api.statements("running")) == 9
     assert run("SELECT id % 2, count(*) FROM range(10) GROUP BY 1 ORDER BY 1", "interactive") == [[0, 5], [1, 5]]
     assert session("interactive").range(3).count() == 3
     until_tasks(2)
     set_pool("interactive", reservedSlots=0, reservedCores=0)
     until_tasks(3)
-    assert len(active("running")) == 10
+    assert len(api.statements("running")) == 10
     assert set_pool("interactive", reservedSlots=None, reservedCores=None)["reservedCores"] == 1
 
 
@@ -60,7 +57,7 @@ def commands_need_no_core():
     with dbapi.connect(f"grpc+tcp://127.0.0.1:{os.environ['FLIGHT_PORT']}", autocommit=True) as flight:
         assert "'column_name': 'id'" in str(flight.adbc_get_objects().read_all().to_pylist())
         assert flight.adbc_get_table_schema("orders").names == ["id"]
-    assert json.loads(get_text("sql/names?session=default&in=[%22spark_catalog%22,%22default%22]")) == ["orders"]
+    assert json.loads(api.page("/sql/names?session=default&in=[%22spark_catalog%22,%22default%22]")) == ["orders"]
 
 
 def a_statement_says_for_whom_it_waits():
@@ -69,14 +66,15 @@ def a_statement_says_for_whom_it_waits():
     job = waiter["jobId"]
     assert until_waits(waiter)["jobIds"] == [holder]
     assert f"core, in use by {holder}" in admin("statements", "show", job)
-    assert f"the cores are in use by {holder}" in get_text(f"statements/{job}")
-    assert "and 1 for a core" in get_text("")
-    assert 'libra_pool_waiting_for_core{pool="default"} 1' in get_text("actuator/prometheus")
-    call("POST", f"statements/{holder}/cancel")
-    assert rows_of(waiter) == [[1]]
-    until("the usage has the wait", lambda: current(waiter).get("usage", {}).get("coreWaitSeconds"))
+    assert f"the cores are in use by {holder}" in api.page(f"/statements/{job}")
+    assert "and 1 for a core" in api.page("/")
+    assert 'libra_pool_waiting_for_core{pool="default"} 1' in api.page("/actuator/prometheus")
+    api.call("POST", f"statements/{holder}/cancel")
+    assert api.rows_of(waiter) == [[1]]
+    wait_until("the usage has the wait", lambda: api.current(waiter).get("usage", {}).get("coreWaitSeconds"))
 
 
+@long_only
 def the_profile_adds_up_the_waits_of_all_stages():
     submit(sleeping(1), "low-priority")
     until_tasks(1)
@@ -84,21 +82,23 @@ def the_profile_adds_up_the_waits_of_all_stages():
     sql = "range(0, 1, 1, 1)"
     for _ in range(4):
         sql = f"(SELECT max(id) AS id FROM (SELECT /*+ REPARTITION(2, id) */ id FROM {sql}) GROUP BY id)"
-    rows_of(waiter := submit(sql))
-    profile = call("GET", f"statements/{waiter['jobId']}/profile")
+    api.rows_of(waiter := submit(sql))
+    profile = api.call("GET", f"statements/{waiter['jobId']}/profile")
     longest = max(it["waitMs"] for it in profile["stages"])
     assert 2 * longest < profile["timeMs"] and "no free core" in profile["slowestStep"], profile
 
 
+@long_only
 def a_long_interactive_statement_goes_on_but_gives_the_reserve_back():
     holder = take_cores(sleeping(2))
     long = submit(sleeping(10_000, ms=500), "interactive")
-    until("it has run for 13 s on the reserve", lambda: current(long).get("usage", {}).get("tasks", 0) >= 26)
+    wait_until("it has run for 13 s on the reserve", lambda: api.current(long).get("usage", {}).get("tasks", 0) >= 26)
     assert run("SELECT 1", "interactive") == [[1]]
-    call("POST", f"statements/{holder['jobId']}/cancel")
-    until("one core stays free", lambda: all(time.sleep(0.1) or running_tasks() <= 2 for _ in range(15)))
+    api.cancel(holder)
+    wait_until("one core stays free", lambda: all(time.sleep(0.1) or running_tasks() <= 2 for _ in range(15)))
 
 
+@long_only
 def a_barrier_stage_that_needs_the_reserve_fails():
     spark = session("low-priority")
 
@@ -106,12 +106,7 @@ def a_barrier_stage_that_needs_the_reserve_fails():
         return spark.range(0, tasks, 1, tasks).mapInArrow(lambda batches: batches, "id LONG", barrier=True).collect()
 
     assert len(barrier(2)) == 2
-    try:
-        barrier(3)
-    except Exception as error:
-        assert "needs 3 cores at once, but pool low-priority can use only 2" in str(error), error
-    else:
-        raise AssertionError("a barrier stage has taken the reserve")
+    fails(lambda: barrier(3), "needs 3 cores at once, but pool low-priority can use only 2")
 
 
 def preemption_spares_what_is_not_safe():
@@ -139,10 +134,10 @@ def a_task_is_preempted_at_most_three_times():
     # Each task is killed three times.
     for kills in range(1, 7):
         assert run("SELECT 1", "high-priority") == [[1]]
-        until("the usage has the kill", lambda: current(victim).get("usage", {}).get("preemptedTasks") == kills)
+        wait_until("the usage has the kill", lambda: api.current(victim).get("usage", {}).get("preemptedTasks") == kills)
         until_tasks(2)
     until_waits(submit("SELECT 1", "high-priority"), "started again 3 times")
-    usage = current(victim)["usage"]
+    usage = api.current(victim)["usage"]
     assert usage["failedTasks"] == usage["tasks"] == 0 < usage["preemptedCoreSeconds"], usage
     assert "after" not in admin("pools", "set", "high-priority", "--preempt-after-seconds", "never")
 
@@ -157,7 +152,13 @@ def doctor_says_that_reserves_shrink():
     assert "no pool has reserved cores" in admin("doctor")
 
 
-for case in [
+def each_on_idle_spark(*cases):
+    for case in cases:
+        yield case
+        cancel_all()
+
+
+run_cases(each_on_idle_spark(
     an_interactive_query_has_a_slot_and_a_core,
     commands_need_no_core,
     a_statement_says_for_whom_it_waits,
@@ -167,7 +168,4 @@ for case in [
     preemption_spares_what_is_not_safe,
     a_task_is_preempted_at_most_three_times,
     doctor_says_that_reserves_shrink,
-]:
-    print(case.__name__, file=sys.stderr)
-    case()
-    cancel_all()
+))

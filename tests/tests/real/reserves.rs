@@ -5,14 +5,23 @@ use libra_tests::harness::SparkServer;
 use libra_tests::scenarios::{self, preemption::run_script};
 
 /// Has its own Spark, because it takes all cores.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_reserves(form: &str) -> Result<()> {
+    let (spark, arguments) = (SparkServer::builder(), [form.to_owned()]);
+    run_script(spark, "tests/real/reserves.py", &arguments).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn real_a_short_query_does_not_wait_for_long_ones() -> Result<()> {
-    run_script(SparkServer::builder(), "tests/real/reserves.py", &[])
-        .await
-        .map(drop)
+    check_reserves("--short").await
+}
+
+#[tokio::test]
+async fn long_real_reserves_hold_against_barrier_stages_and_long_statements() -> Result<()> {
+    check_reserves("--long").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_preemption_changes_no_answer_and_ends_no_executor() -> Result<()> {
+async fn long_real_preemption_changes_no_answer_and_ends_no_executor() -> Result<()> {
     scenarios::run("preemption --short").await?.passed()
 }

@@ -1,7 +1,25 @@
 //! Spark servers come and go with the load.
 
-use anyhow::Result;
-use libra_tests::scenarios;
+use anyhow::{Result, ensure};
+use libra_tests::harness::Metastore;
+use libra_tests::scenarios::{self, server_groups::script_for};
+
+use crate::rights::{ADMIN_TOKEN, launching_node, with_logins};
+
+/// The servers run in local mode, which is much cheaper than the scenario's Standalone cluster.
+#[tokio::test]
+async fn real_sessions_of_all_ports_survive_scaling_to_zero() -> Result<()> {
+    let metastore = Metastore::start().await?;
+    let node = with_logins(launching_node()?)
+        .set("spark.catalog.metastore", metastore.uri())
+        .set("spark.catalog.warehouse", metastore.warehouse())
+        .start()
+        .await?;
+    let mut script = script_for(&node, ADMIN_TOKEN).await?;
+    script.args(["scale-to-zero", "end", "--warehouse"]);
+    ensure!(script.arg(metastore.warehouse()).status().await?.success());
+    Ok(())
+}
 
 async fn run_steps(steps: &str) -> Result<()> {
     scenarios::run(&format!("server-groups --short --steps {steps},end"))
@@ -10,21 +28,11 @@ async fn run_steps(steps: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_sessions_outlive_a_night_without_servers() -> Result<()> {
-    run_steps("day").await
+async fn long_real_servers_are_added_replaced_and_killed_under_load() -> Result<()> {
+    run_steps("day,replacement,killed-driver").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_servers_are_replaced_and_killed_under_load() -> Result<()> {
-    run_steps("replacement,killed-driver").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_caches_pin_a_server_and_bad_settings_give_sparks_reason() -> Result<()> {
-    run_steps("cache,bad-settings").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn long_real_each_client_waits_three_minutes_for_a_start() -> Result<()> {
-    run_steps("slow-start").await
+async fn long_real_caches_pin_a_server_and_clients_survive_failed_and_slow_starts() -> Result<()> {
+    run_steps("cache,bad-settings,slow-start").await
 }

@@ -46,7 +46,7 @@ impl Scenario for Preemption {
     }
 }
 
-/// Starts Spark with the plug-in and a new cluster in front, and runs a script that uses `pool_client.py`. `script` is a
+/// Starts Spark with the plug-in and a new cluster in front, and runs a script that uses `libra_kit.pools`. `script` is a
 /// path in `tests`. Returns what it has printed.
 ///
 /// # Errors
@@ -71,6 +71,7 @@ pub async fn run_script(spark: SparkBuilder, script: &str, arguments: &[String])
         .kill_on_drop(true);
     let ended = timeout(TIME_LIMIT, python.spawn()?.wait_with_output()).await;
     let ended = ended.with_context(|| format!("{script} does not end"))??;
-    ensure!(ended.status.success(), "{script}: {}", ended.status);
-    Ok(String::from_utf8(ended.stdout)?)
+    let printed = String::from_utf8(ended.stdout)?;
+    ensure!(ended.status.success(), "{script}: {printed}");
+    Ok(printed)
 }

@@ -9,7 +9,8 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from pool_client import ask_spark, cancel_all, current, rows_of, run, session, set_pool, submit, until, until_tasks
+from libra_kit import wait_until
+from libra_kit.pools import api, ask_spark, cancel_all, run, session, set_pool, submit, until_tasks
 
 SEED, COUNT = map(int, sys.argv[1:])
 VICTIMS, URGENT = "low-priority", "high-priority"
@@ -31,7 +32,7 @@ def check(kind, found, wanted):
 def victim(sql):
     # The load repeats its queries, and a reused result has no tasks to preempt.
     statements.append(statement := submit(sql, VICTIMS, reuse=False))
-    return rows_of(statement)
+    return api.rows_of(statement)
 
 
 def scan(_):
@@ -99,8 +100,8 @@ def check_delay(text):
     set_pool(URGENT, preemptAfterSeconds=1)
     submit(text % f"range(0, 1000000000000, 1, 2) WHERE {SLOW}", VICTIMS)
     until_tasks(2)
-    rows_of(urgent := submit("SELECT 1", URGENT))
-    usage = until("the usage is known", lambda: (it := current(urgent).get("usage")) and it["tasks"] and it)
+    api.rows_of(urgent := submit("SELECT 1", URGENT))
+    usage = wait_until("the usage is known", lambda: (it := api.current(urgent).get("usage")) and it["tasks"] and it)
     name = "longest wait for a core with preemptAfterSeconds 1, in ms"
     counts[name] = max(counts[name], round(usage["coreWaitSeconds"] * 1000))
     # A short run shares the machine with other tests.
@@ -132,7 +133,7 @@ if written != [[ROWS, ROWS]] * counts["writes"]:
 counts["preempted tasks"] = preempted()
 for text in ["SELECT id FROM %s AND sha1(string(id)) = ''", "SELECT id %% 7, count(*) FROM %s GROUP BY 1"]:
     check_delay(text)
-usages = [current(it)["usage"] for it in statements]
+usages = [api.current(it)["usage"] for it in statements]
 if (reported := sum(it["preemptedTasks"] for it in usages)) != counts["preempted tasks"]:
     broken.append(f"the usage has {reported} preempted tasks, and Spark {counts['preempted tasks']}")
 if any(it["failedTasks"] for it in usages):

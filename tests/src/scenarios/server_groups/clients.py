@@ -1,29 +1,12 @@
 """Unmodified clients for each port. `run` returns the first value of a statement as text, and repeats nothing."""
 
-import json
-import pathlib
-import subprocess
-import time
-import urllib.error
-import urllib.request
-
+import libra_kit
 import pyspark
 from adbc_driver_flightsql import dbapi
 from pyhive import hive
-from pyspark.sql.connect.session import SparkSession
 from TCLIService.ttypes import TGetInfoReq, TGetInfoType
 
 POOL = "reports"
-
-
-def http(token, method, url, body=None):
-    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
-    data = None if body is None else json.dumps(body).encode()
-    try:
-        with urllib.request.urlopen(urllib.request.Request(url, data, headers, method=method)) as response:
-            return json.loads(response.read() or "null")
-    except urllib.error.HTTPError as error:
-        raise RuntimeError(f"{method} {url}: {error.read().decode()}") from None
 
 
 def first(rows):
@@ -51,27 +34,22 @@ class Client:
 
 
 class Rest(Client):
-    def call(self, method, path, body=None):
-        return http(self.token, method, f"{self.address}/api/v1/{path}", body)
-
-    def submit(self, sql):
-        return self.call("POST", "sessions/default/statements", {"code": sql, "pool": POOL})["jobId"]
+    def connect(self):
+        self.api = libra_kit.Rest(self.address, self.token)
 
     def run(self, sql):
-        job = self.submit(sql)
-        while (statement := self.call("GET", f"statements/{job}?wait=30"))["state"] in ("queued", "running"):
-            pass
+        statement = self.api.run(sql, pool=POOL)
         if statement["state"] != "succeeded":
             raise RuntimeError(statement["error"])
         return first(statement["result"]["rows"])
 
     def idle(self):
-        self.call("GET", "sessions")
+        self.api.call("GET", "sessions")
 
 
 class PySpark(Client):
     def connect(self):
-        self.spark = SparkSession.builder.remote(remote(self.address, self.token)).create()
+        self.spark = libra_kit.spark_session(remote(self.address, self.token))
 
     def run(self, sql):
         return first(self.spark.sql(sql).collect())
@@ -92,25 +70,15 @@ class Jdbc(Client):
     shells = []
 
     def connect(self):
-        jars = pathlib.Path(pyspark.__file__).with_name("jars")
-        program = pathlib.Path(__file__).resolve().parents[3] / "tests/real/lost_server/JdbcShell.java"
-        options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "--add-opens=java.base/java.nio=ALL-UNNAMED"]
-        # The driver's classes come first, because Spark has older ones with the same names.
-        path = ":".join(map(str, [*jars.glob("connect-repl/spark-connect-client-*.jar"), jars / "*"]))
-        command = ["java", *options, "-cp", path, program, f"jdbc:{remote(self.address, self.token)}"]
-        self.shell = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.shells.append(self.shell)
+        self.shell = libra_kit.JdbcShell(remote(self.address, self.token))
+        self.shells.append(self.shell.process)
 
     def run(self, sql):
-        print(sql, file=self.shell.stdin, flush=True)
-        line = self.shell.stdout.readline()
-        if not line or line.startswith("error: "):
-            raise RuntimeError(line or "the JDBC program has ended")
-        return line.strip()
+        return self.shell.first_value(sql)
 
     def close(self):
-        self.shell.stdin.close()
-        assert self.shell.wait() == 0
+        self.shell.process.stdin.close()
+        assert self.shell.process.wait() == 0
 
 
 class DbApi(Client):
@@ -144,23 +112,14 @@ class PyHive(DbApi):
 
 
 class Livy(Client):
-    def call(self, method, path, body=None):
-        return http(self.token, method, f"http://{self.address}/sessions{path}", body)
-
     def connect(self):
-        self.id = self.call("POST", "", {"kind": "sql", "queue": POOL})["id"]
+        self.session = libra_kit.LivySession(self.address, self.token, queue=POOL)
 
     def run(self, sql):
-        statement = self.call("POST", f"/{self.id}/statements", {"code": sql})
-        while statement["state"] in ("waiting", "running"):
-            time.sleep(0.5)
-            statement = self.call("GET", f"/{self.id}/statements/{statement['id']}")
-        if statement["output"]["status"] != "ok":
-            raise RuntimeError(statement["output"])
-        return first(statement["output"]["data"]["application/json"]["data"])
+        return first(self.session.sql(sql))
 
     def idle(self):
-        assert self.call("GET", f"/{self.id}")["state"] == "idle"
+        assert self.session.call("GET")["state"] == "idle"
 
     def close(self):
-        self.call("DELETE", f"/{self.id}")
+        self.session.call("DELETE")

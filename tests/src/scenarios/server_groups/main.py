@@ -5,7 +5,8 @@ All steps but killed-driver and slow-start need only addresses, so they run on a
 
     TOKENS='{"admin": "…", "alice": "…", "bob": "…"}' main.py day spare end --rest http://HOST:8080 --connect HOST:15003
 
-It needs the packages of `tests/clients`, a whole PySpark in PYTHONPATH, and Java. It prints its findings as lines of JSON.
+It needs the packages of `tests/clients`, `tests/python` and a whole PySpark in PYTHONPATH, and Java.
+It prints its findings as lines of JSON.
 """
 
 import argparse
@@ -26,6 +27,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pandas
 from clients import POOL, Adbc, Jdbc, Livy, PyHive, PySpark, Rest
+from libra_kit import wait_until
 
 GROUP = "bi"
 SLOTS = 2
@@ -53,7 +55,7 @@ parser.add_argument("--rights", action="store_true", help="the cluster checks ri
 ARGS = parser.parse_args()
 TOKENS = json.loads(os.environ["TOKENS"])
 
-admin = Rest(ARGS.rest, "admin", TOKENS["admin"]).call
+admin = Rest(ARGS.rest, "admin", TOKENS["admin"]).api.call
 threads = ThreadPoolExecutor(32)
 settings = {"min": 0, "max": 1, "spare": 0, "slots": SLOTS, "idleMinutes": 60}
 # Tasks sleep with `reflect`, which counts as code.
@@ -81,9 +83,7 @@ def expect(holds, problem):
 
 def until(what, look):
     say(f"waiting until {what}")
-    while not (found := look()):
-        time.sleep(0.5)
-    return found
+    return wait_until(what, look, STEP_LIMIT_SECONDS)
 
 
 def each(action, clients=None):
@@ -227,6 +227,12 @@ def day():
     with load() as seen:
         until("three servers have answered", lambda: len(set().union(*seen.values())) >= 3)
         expect(len(servers()) == 3, f"max is 3, and the group has {servers()}")
+    scale_to_zero()
+
+
+def scale_to_zero():
+    """Sessions and rows outlive a night without servers. Idle clients start none."""
+    insert(users["Livy-alice" if ARGS.livy else "Rest-alice"], seconds=0)
     kept = uploads()
     leaver = sit_down(PySpark, ARGS.connect, "bob")
     each(lambda it: it.idle())
@@ -256,7 +262,7 @@ def spare():
     alice = users["Rest-alice"]
     full = alice.run(f"SELECT {SERVER}")
     configure(max=2, spare=1)
-    jobs = [alice.submit(f"SELECT * FROM {nap(STEP_LIMIT_SECONDS + it)}") for it in range(SLOTS)]
+    jobs = [alice.api.submit(f"SELECT * FROM {nap(STEP_LIMIT_SECONDS + it)}", pool=POOL) for it in range(SLOTS)]
     until("the spare server is ready", lambda: len(servers("ready")) == 2)
     for client in (it for it in users.values() if it is not alice):
         mark = uuid.uuid4().hex
@@ -266,7 +272,7 @@ def spare():
         report(sample=["seconds until a statement starts on the spare server", seconds])
         expect(seconds <= SPARE_WITHIN_SECONDS, f"{client.name} has waited {seconds} s beside a spare server")
     for job in jobs:
-        alice.call("POST", f"statements/{job}/cancel")
+        alice.api.cancel(job)
     configure(spare=0)
 
 
@@ -405,7 +411,7 @@ def end():
 
 
 def main():
-    functions = (day, spare, replacement, long_writes, killed_driver, cache, bad_settings, slow_start, end)
+    functions = (day, scale_to_zero, spare, replacement, long_writes, killed_driver, cache, bad_settings, slow_start, end)
     steps = {it.__name__.replace("_", "-"): it for it in functions}
     if unknown := set(ARGS.steps) - set(steps):
         parser.error(f"{unknown} is no step. The steps are: {', '.join(steps)}")

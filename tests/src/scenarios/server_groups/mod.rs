@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
 use super::{Options, Scenario};
-use crate::harness::{Catalog, Cluster, Profile, Standalone, pyspark, tokens_of_users};
+use crate::harness::{Catalog, Cluster, Libra, Profile, Standalone, pyspark, tokens_of_users};
 use crate::report::Report;
 use crate::scene::{NOWHERE, TIME_LIMIT};
 
@@ -83,16 +83,8 @@ impl Scenario for ServerGroups {
         if steps.is_empty() {
             steps = options.pick(vec!["day", "end"], STEPS.into());
         }
-        let mut python = Command::from(pyspark()?);
-        python.arg(SCRIPT).args(&steps);
-        for (name, port) in [
-            ("connect", node.connect()),
-            ("flight", node.flight()),
-            ("thrift", node.thrift()),
-            ("livy", node.livy()),
-        ] {
-            python.arg(format!("--{name}=127.0.0.1:{port}"));
-        }
+        let mut python = script_for(node, ADMIN_TOKEN).await?;
+        python.args(&steps);
         if self.lake {
             python.args(["--format=delta", "--rights"]);
         } else {
@@ -100,17 +92,13 @@ impl Scenario for ServerGroups {
         }
         let size = json!({"spark.cores.max": "2", "spark.executor.cores": "2", "spark.executor.instances": "1"});
         let mut script = python
-            .arg(format!("--rest={}", node.api.base()))
             .arg(format!("--config={size}"))
             .arg(format!("--worker-cores={WORKER_CORES}"))
             .arg(format!(
                 "--worker-group={}",
                 spark.process_group().context("no worker")?
             ))
-            .env("TOKENS", tokens_of_users(node, ADMIN_TOKEN).await?)
-            .env("PYTHONDONTWRITEBYTECODE", "1")
             .stdout(Stdio::piped())
-            .kill_on_drop(true)
             .spawn()?;
         let mut lines = BufReader::new(script.stdout.take().context("no output")?).lines();
         while let Some(line) = lines.next_line().await? {
@@ -129,4 +117,26 @@ impl Scenario for ServerGroups {
         }
         Ok(())
     }
+}
+
+/// The command that runs `main.py` with all ports of a node. The caller adds the steps.
+///
+/// # Errors
+/// If Python is missing, or `admin_token` cannot create the tokens of the users.
+pub async fn script_for(node: &Libra, admin_token: &str) -> Result<Command> {
+    let mut python = Command::from(pyspark()?);
+    python
+        .arg(SCRIPT)
+        .arg(format!("--rest={}", node.api.base()));
+    for (name, port) in [
+        ("connect", node.connect()),
+        ("flight", node.flight()),
+        ("thrift", node.thrift()),
+        ("livy", node.livy()),
+    ] {
+        python.arg(format!("--{name}=127.0.0.1:{port}"));
+    }
+    python.env("TOKENS", tokens_of_users(node, admin_token).await?);
+    python.kill_on_drop(true);
+    Ok(python)
 }

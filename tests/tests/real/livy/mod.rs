@@ -1,14 +1,13 @@
 //! Real clients of Apache Livy: Airflow's `LivyOperator`, the package `livy` and dbt-fabricspark.
 //!
-//! Needs what `tests/run slow` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_AIRFLOW` and
+//! Needs what `tests/run all` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_AIRFLOW` and
 //! `LIBRA_TEST_LIVY_DBT`.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Cluster, GroupProcess, SharedSpark};
+use libra_tests::harness::{Cluster, GroupProcess, SharedSpark, python_with_kit};
 
 /// Airflow and three Spark drivers start, on a busy machine.
 const TIME_LIMIT: Duration = Duration::from_secs(900);
@@ -17,7 +16,7 @@ const PAUSE: &str = "8";
 
 fn python(variable: &str) -> Result<PathBuf> {
     let folder = std::env::var_os(variable);
-    let folder = folder.with_context(|| format!("{variable} is not set: run `tests/run slow`"))?;
+    let folder = folder.with_context(|| format!("{variable} is not set: run `tests/run all`"))?;
     Ok(Path::new(&folder).join("bin/python"))
 }
 
@@ -37,10 +36,9 @@ async fn run(script: &str, variable: &str) -> Result<()> {
     }
     let folder = tempfile::tempdir()?;
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/livy");
-    let mut command = Command::new(python(variable)?);
+    let mut command = python_with_kit(&python(variable)?);
     command.arg(scripts.join(script)).arg(folder.path());
     command.args([nodes.join(",").as_str(), PAUSE]);
-    command.env("PYTHONDONTWRITEBYTECODE", "1");
     let mut process = GroupProcess::start(script, command, &folder.path().join("log"))?;
     let ended = process.ended(TIME_LIMIT).await;
     let succeeded = ended.is_ok_and(|status| status.success());
@@ -49,11 +47,11 @@ async fn run(script: &str, variable: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn long_airflow_never_notices_a_killed_coordinator() -> Result<()> {
+async fn long_real_airflow_never_notices_a_killed_coordinator() -> Result<()> {
     run("with_airflow.py", "LIBRA_TEST_AIRFLOW").await
 }
 
 #[tokio::test]
-async fn long_dbt_never_notices_a_killed_coordinator() -> Result<()> {
+async fn long_real_dbt_never_notices_a_killed_coordinator() -> Result<()> {
     run("with_dbt.py", "LIBRA_TEST_LIVY_DBT").await
 }

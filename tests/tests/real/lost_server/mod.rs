@@ -14,24 +14,20 @@ const SCRIPT: &str = concat!(
 );
 
 #[tokio::test]
-async fn real_sessions_outlive_their_spark_servers() -> Result<()> {
-    kill_servers(2, Duration::ZERO).await
+async fn real_sessions_move_when_their_server_is_drained_or_killed() -> Result<()> {
+    kill_servers(1, &[], "--short").await
 }
 
 #[tokio::test]
-async fn long_real_sessions_outlive_four_spark_servers() -> Result<()> {
-    kill_servers(4, Duration::ZERO).await
+async fn long_real_sessions_survive_moves_and_restarts_of_the_only_server() -> Result<()> {
+    kill_servers(2, &[Duration::ZERO, Duration::from_secs(210)], "--long").await
 }
 
-#[tokio::test]
-async fn long_real_a_query_runs_again_when_the_only_server_is_back_after_minutes() -> Result<()> {
-    kill_servers(2, Duration::from_secs(210)).await
-}
-
-/// First drains the server that has the users' sessions, while they run statements. Then kills their server, again and
-/// again. The last time there is no other one, so it starts again after the time `away`.
+/// First drains the server that has the users' sessions, while they run statements. Then kills their server `moves` times
+/// while another one is up. Then kills the only server, and starts it again after each of the `outages`.
 #[expect(clippy::print_stdout, reason = "the users print how long they wait")]
-async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
+async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<()> {
+    let losses = moves + outages.len();
     let folder = tempfile::tempdir()?;
     // The rows that clients upload are kept beside the tables.
     let tables = folder.path().join("tables").display().to_string();
@@ -49,10 +45,7 @@ async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
     let mut command = pyspark()?;
     command.args([SCRIPT, node.api.base()]);
     command.args([node.connect(), node.flight()].map(|port| format!("127.0.0.1:{port}")));
-    command
-        .arg(folder.path())
-        .arg(losses.to_string())
-        .env("PYTHONDONTWRITEBYTECODE", "1");
+    command.arg(folder.path()).arg(losses.to_string()).arg(form);
     let mut users = GroupProcess::start("users", command, &folder.path().join("log"))?;
     until_printed(&mut users, "busy", 1).await?;
 
@@ -68,21 +61,23 @@ async fn kill_servers(losses: usize, away: Duration) -> Result<()> {
     change_server("undrain", &drained).await?;
     std::mem::swap(&mut used, &mut other);
     for loss in 1..=losses {
-        if loss < losses {
+        if loss <= moves {
             until_up(&node, &other.address()).await?;
             used.kill()?;
         } else {
             used.kill()?;
-            tokio::time::sleep(away).await;
+            tokio::time::sleep(outages[loss - moves - 1]).await;
             used.restart().await?;
         }
         std::fs::write(folder.path().join(loss.to_string()), "")?;
-        if loss + 1 < losses {
+        if loss < moves {
             used.restart().await?;
         }
         until_printed(&mut users, "right", loss).await?;
         if loss < losses {
             until_printed(&mut users, "ready", loss + 1).await?;
+        }
+        if loss <= moves {
             std::mem::swap(&mut used, &mut other);
         }
     }

@@ -1,37 +1,32 @@
 """Users whose Spark servers are killed: `notebook.py REST CONNECT FLIGHT FOLDER LOSSES`.
 
-They have a session each: through PySpark, JDBC, ADBC, REST and Flight SQL. First they print `busy`, and somebody drains
-their server. Before each loss they print `ready`. Then somebody
+They have a session each: through PySpark, ADBC, REST, Flight SQL, and with `--long` JDBC. First they print `busy`, and
+somebody drains their server. Before each loss they print `ready`. Then somebody
 kills a server, and creates the file `1` in FOLDER, after the next loss `2`, and so on. The users read everything, and print
 `right`.
 """
 
 import concurrent.futures
 import datetime
-import json
 import os
 import pathlib
-import subprocess
 import sys
 import tempfile
 import threading
 import time
 import traceback
-import urllib.request
-
-# The builder of normal PySpark sessions sets this, too.
-os.environ["SPARK_CONNECT_MODE_ENABLED"] = "1"
 
 import adbc_driver_flightsql.dbapi
 import adbc_driver_spark.dbapi
 import pyspark
+from libra_kit import IS_LONG, JdbcShell, Rest, fails, spark_session, wait_until
 from pyspark.sql import functions as F
-from pyspark.sql.connect.session import SparkSession
 from pyspark.sql.types import LongType
 
 REST, CONNECT, FLIGHT = sys.argv[1:4]
 FOLDER = pathlib.Path(sys.argv[4])
 LOSSES = int(sys.argv[5])
+api = Rest(REST)
 # SQL that changes a session, with a query that depends on it.
 SQL = [
     ("SET spark.sql.session.timeZone = Asia/Tokyo", "SELECT current_timezone()", "Asia/Tokyo"),
@@ -56,15 +51,7 @@ sys.excepthook = end_at_once
 
 
 def rest(sql):
-    body = json.dumps({"code": sql}).encode()
-    request = urllib.request.Request(
-        f"{REST}/api/v1/sessions/default/statements?wait=60", body, {"Content-Type": "application/json"}
-    )
-    statement = json.load(urllib.request.urlopen(request))
-    while statement["state"] in ("queued", "running"):
-        statement = json.load(urllib.request.urlopen(f"{REST}/api/v1/statements/{statement['jobId']}?wait=60"))
-    assert statement["state"] == "succeeded", statement
-    return "".join(str(value) for row in statement["result"]["rows"] for value in row)
+    return "".join(str(value) for row in api.sql(sql) for value in row)
 
 
 def first_of(cursor):
@@ -78,30 +65,13 @@ def first_of(cursor):
     return run
 
 
-def java():
-    """A function that runs SQL with Spark's own JDBC driver, and returns the first value as text."""
-    jars = pathlib.Path(pyspark.__file__).parent / "jars"
-    # The driver's classes come first, because Spark has older ones with the same names.
-    path = [*jars.glob("connect-repl/spark-connect-client-*.jar"), jars / "*"]
-    opens = [f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in ("java.nio", "sun.util.calendar")]
-    program = pathlib.Path(__file__).with_name("JdbcShell.java")
-    command = ["java", "-XX:TieredStopAtLevel=1", *opens, "-cp", ":".join(map(str, path)), str(program), f"jdbc:sc://{CONNECT}"]
-    shell = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-
-    def run(sql):
-        print(sql, file=shell.stdin, flush=True)
-        answer = shell.stdout.readline().rstrip("\n")
-        assert not answer.startswith("error"), answer
-        return answer
-
-    return run
-
-
-spark = SparkSession.builder.remote(f"sc://{CONNECT}").create()
+spark = spark_session(f"sc://{CONNECT}")
 # The connections end with the program.
 flight = adbc_driver_flightsql.dbapi.connect(f"grpc://{FLIGHT}")
 adbc = adbc_driver_spark.dbapi.connect(f"sc://{CONNECT}")
-USERS = [rest, java(), first_of(flight.cursor()), first_of(adbc.cursor())]
+USERS = [rest, first_of(flight.cursor()), first_of(adbc.cursor())]
+if IS_LONG:
+    USERS.append(JdbcShell(f"sc://{CONNECT}").first_value)
 for change, _, _ in SQL:
     spark.sql(change)
     for user in USERS:
@@ -157,13 +127,13 @@ SLOW = "reflect('java.lang.Thread', 'sleep', 5000L) = 'null'"
 ends = {}
 # `reflect` is code, which may have effects. Only the first session says that its code has none.
 spark.conf.set("spark.libra.repeatQueriesWithCode", "true")
-careful = SparkSession.builder.remote(f"sc://{CONNECT}").create()
+careful = spark_session(f"sc://{CONNECT}")
 # This session has something that cannot be kept.
-forgetful = SparkSession.builder.remote(f"sc://{CONNECT}").create()
+forgetful = spark_session(f"sc://{CONNECT}")
 
 
 # These sessions have a view that would be another one on the next server.
-asks_sql, asks_columns = (SparkSession.builder.remote(f"sc://{CONNECT}").create() for _ in range(2))
+asks_sql, asks_columns = (spark_session(f"sc://{CONNECT}") for _ in range(2))
 reattached = threading.Event()
 
 
@@ -176,16 +146,8 @@ def note_reattach(request, call=spark.client._stub.ReattachExecute, **options):
 spark.client._stub.ReattachExecute = note_reattach
 
 
-def error_of(run):
-    try:
-        run()
-    except Exception as error:
-        return str(error)
-    return ""
-
-
 def read_carefully():
-    ends["careful"] = error_of(careful.range(1).where(SLOW).collect)
+    ends["careful"] = fails(careful.range(1).where(SLOW).collect)
 
 
 def read_slowly():
@@ -197,13 +159,13 @@ def read_slowly():
 def read_half():
     rows = careful.range(0, 2, 1, 2).where(f"id = 0 OR {SLOW.replace('5000L', '600000L')}").toLocalIterator()
     ends["first row"] = next(rows)
-    ends["half"] = error_of(lambda: next(rows))
+    ends["half"] = fails(lambda: next(rows))
 
 
 def write_slowly():
     written = FOLDER / "written"
     insert = f"INSERT OVERWRITE DIRECTORY '{written}' USING parquet SELECT id FROM range(2) WHERE {SLOW}"
-    ends["write"] = error_of(lambda: spark.sql(insert))
+    ends["write"] = fails(lambda: spark.sql(insert))
 
 
 def read_everything():
@@ -224,19 +186,16 @@ def read_everything():
 
 def stays():
     """What all sessions would lose with their servers."""
-    with urllib.request.urlopen(f"{REST}/api/v1/sessions") as answer:
-        return [loss["what"] for session in json.load(answer)["sessions"] for loss in session["stays"]]
+    return [loss["what"] for session in api.call("GET", "sessions")["sessions"] for loss in session["stays"]]
 
 
 def count(state):
     """The number of statements in this state."""
-    with urllib.request.urlopen(f"{REST}/api/v1/statements?state={state}") as answer:
-        return len(json.load(answer)["statements"])
+    return len(api.statements(state))
 
 
 def servers():
-    with urllib.request.urlopen(f"{REST}/api/v1/sessions") as answer:
-        return {session["server"] for session in json.load(answer)["sessions"]}
+    return {session["server"] for session in api.call("GET", "sessions")["sessions"]}
 
 
 def work_during_drain():
@@ -246,30 +205,29 @@ def work_during_drain():
     gated = f"SELECT TRANSFORM(id) USING 'sh {script}' AS (id) FROM range(7, 8, 1, 1)"
     statements = [
         lambda: rest(gated),
-        lambda: USERS[2](gated),
+        lambda: USERS[1](gated),
         lambda: spark.sql(gated).collect()[0].id,
         lambda: spark.sql(gated).write.parquet(str(FOLDER / "gated")),
     ]
     old = servers()
     with concurrent.futures.ThreadPoolExecutor(len(statements) + 1) as pool:
         results = [pool.submit(statement) for statement in statements]
-        while count("running") < len(statements):
-            time.sleep(0.05)
+        wait_until("all run", lambda: count("running") >= len(statements))
         # All slots of the old server are taken now.
         queued = pool.submit(spark.table("even").count)
-        while not count("queued"):
-            time.sleep(0.05)
+        wait_until("a statement is queued", lambda: count("queued"))
         print("busy", flush=True)
-        while servers() & old:
-            time.sleep(0.05)
+        # Before Spark 4.2, a session moves only when its statements have ended.
+        if pyspark.__version__.startswith("4.1."):
+            gate.touch()
+        wait_until("the sessions have moved", lambda: not servers() & old)
         assert rest("SELECT count(*) FROM even") == "5" and queued.result() == 5
-        assert not any(result.done() for result in results), results
+        assert gate.exists() or not any(result.done() for result in results), results
         gate.touch()
         assert [result.result() for result in results] == ["7", "7", "7", None]
     assert (FOLDER / "runs").read_text().count("ran") == len(statements)
     assert spark.read.parquet(str(FOLDER / "gated")).count() == 1
-    error = error_of(spark.table("dropped").count)
-    assert "TABLE_OR_VIEW_NOT_FOUND" in error, error
+    fails(spark.table("dropped").count, "TABLE_OR_VIEW_NOT_FOUND")
 
 
 spark.range(1).createTempView("dropped")
@@ -288,16 +246,13 @@ for loss in range(1, LOSSES + 1):
     cancelled = count("cancelled")
     threads = [threading.Thread(target=run) for run in (read_half, read_slowly, read_carefully, write_slowly)]
     threads[0].start()
-    while "first row" not in ends:
-        time.sleep(0.05)
+    wait_until("the first row", lambda: "first row" in ends)
     reattached.clear()
     for thread in threads[1:]:
         thread.start()
-    while count("running") < len(threads) or not reattached.is_set():
-        time.sleep(0.05)
+    wait_until("all run, and one has reattached", lambda: count("running") >= len(threads) and reattached.is_set())
     print("ready", flush=True)
-    while not (FOLDER / str(loss)).exists():
-        time.sleep(0.05)
+    wait_until("the kill", (FOLDER / str(loss)).exists, seconds=600)
     began = time.monotonic()
     assert spark.sql("SELECT count(*) FROM even").collect()[0][0] == 5
     print(f"first cell after {time.monotonic() - began:.1f} s", flush=True)
@@ -310,12 +265,10 @@ for loss in range(1, LOSSES + 1):
     assert "LIBRA_RESULT_LOST" in ends["half"], ends
     assert count("cancelled") == cancelled
     for ask in (lambda: asks_sql.sql("SELECT * FROM complete"), lambda: asks_columns.table("complete").columns):
-        refusal = error_of(ask)
-        assert "LIBRA_SESSION_RESET" in refusal and "view complete" in refusal, refusal
-        assert "TABLE_OR_VIEW_NOT_FOUND" in error_of(ask)
+        fails(ask, "LIBRA_SESSION_RESET", "view complete")
+        fails(ask, "TABLE_OR_VIEW_NOT_FOUND")
     # The next statement after a loss is refused, once.
-    refusal = error_of(forgetful.range(1).collect)
-    assert "LIBRA_SESSION_RESET" in refusal and "everywhere" in refusal, refusal
+    fails(forgetful.range(1).collect, "LIBRA_SESSION_RESET", "everywhere")
     assert forgetful.range(1).count() == 1 and not stays()
     assert not (FOLDER / "written" / "_SUCCESS").exists()
     read_everything()

@@ -1,14 +1,11 @@
-"""What the tools answer. The arguments after those of `../rights/users.py` name the cases."""
+"""What the tools answer. Arguments after those of `libra_kit.users` select cases."""
 
-import json
 import re
 import sys
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-from libra_kit import DENIED
-from libra_kit.users import REST, TOKENS, add_user, api, call, rest, tool
+from libra_kit import DENIED, request, run_cases
+from libra_kit.users import REST, add_user, api, call, rest, tool
 
 ENDLESS = "SELECT max(xxhash64(id)) FROM range(0, 1000000000000, 1, 1)"
 
@@ -53,7 +50,7 @@ def cuts():
     # Neither port may get the other's result.
     for _ in range(2):
         first = expect(tool("admin", "query", sql=sql), "rows 1 to 100 of more than 10000", "offset 100", "\nid bigint\n0\n1\n")
-        assert call("admin", "POST", "sessions/default/statements?wait=40", {"code": sql})["result"]["rowCount"] == 12000
+        assert api("admin").run(sql)["result"]["rowCount"] == 12000
     assert expect(tool("admin", "result", jobId=job_of(first), offset=9500, rows=1000), "cut after 10000").endswith("\n9999")
     expect(tool("admin", "result", jobId=job_of(first), offset=10001), "0 to 10000")
     expect(tool("bob", "query", sql="SELECT id FROM range(0, 2000000000, 1, 10000)"), "more than 10000")
@@ -89,7 +86,7 @@ def secrets():
         ("SELECT :password, named_struct(:password, 1)", {"password": "hunter2"}),
         ("SELECT int(:password) FROM range(1)", {"password": "hunter2"}),
     ]:
-        own = call("bob", "POST", "sessions/default/statements?wait=40", {"code": sql, "parameters": parameters})
+        own = api("bob").run(sql, parameters=parameters)
         assert "hunter2" in str(own.get("result")) or own["error"]["errorClass"] == "CAST_INVALID_INPUT", own
         for path in (f"statements/{own['jobId']}", "statements?limit=1"):
             seen = str(call("auditor", "GET", path))
@@ -137,8 +134,7 @@ def meant_repeats():
     # The connection ends before the answer. So the equal call is a retry, in spite of the write between the two.
     slow = "INSERT INTO later.t SELECT 1 FROM range(1) WHERE reflect('java.lang.Thread', 'sleep', 2000L) = 'null'"
     message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "execute", "arguments": {"sql": slow}}}
-    headers = {"Authorization": f"Bearer {TOKENS['admin']}", "Content-Type": "application/json", "Accept": "text/event-stream"}
-    with urllib.request.urlopen(urllib.request.Request(f"{REST}/mcp", json.dumps(message).encode(), headers)) as events:
+    with request("POST", f"{REST}/mcp", message, api("admin", {"Accept": "text/event-stream"}).headers) as events:
         job = job_of(events.readline().decode())
     assert call("admin", "GET", f"statements/{job}?wait=50")["state"] == "succeeded"
     runs("INSERT INTO later.t VALUES (2)")
@@ -157,5 +153,5 @@ def without_plugin():
     assert not rest("admin")("SHOW TABLES")
 
 
-for case in sys.argv[5:]:
-    globals()[case]()
+WITH_PLUGIN = [rights, cuts, long_texts, arguments, secrets, errors, repeats, meant_repeats, limits]
+run_cases([globals()[name] for name in sys.argv[5:]] or WITH_PLUGIN)

@@ -1,46 +1,29 @@
-"""Tries to get a stale or forbidden result. `../rights/users.py` explains the arguments."""
+"""Tries to get a stale or forbidden result."""
 
-import sys
 import tempfile
 import time
-import traceback
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pyarrow
 import pyarrow.parquet
 
-from libra_kit import DENIED
-from libra_kit.users import REST, TOKENS, call, flight_connection
+from libra_kit import DENIED, has_ended, long_only, run_cases, wait_until
+from libra_kit.users import api, call, flight_connection
 
-TIME_LIMIT = 90
-
-
-def submit(sql, user="admin", wait=0, **options):
-    return call(user, "POST", f"sessions/default/statements?wait={wait}", {"code": sql, **options})
+current = api("admin").current
 
 
-def current(statement):
-    return call("admin", "GET", f"statements/{statement['jobId']}")
-
-
-def until(what, look):
-    deadline = time.monotonic() + TIME_LIMIT
-    while not (found := look()):
-        assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.05)
-    return found
+def submit(sql, user="admin", **options):
+    return api(user).submit(sql, **options)
 
 
 def ended(statement):
-    until(f"this ends: {statement}", lambda: "completedAt" in current(statement))
+    wait_until(f"this ends: {statement}", lambda: has_ended(current(statement, wait=5)))
     return current(statement)
 
 
 def run(sql, user="admin", **options):
-    statement = submit(sql, user, wait=40, **options)
-    statement = statement if "completedAt" in statement else ended(statement)
+    statement = api(user).run(sql, **options)
     assert statement["state"] == "succeeded", statement
     return statement
 
@@ -63,12 +46,12 @@ def is_refused(sql, reason, **options):
 
 def waiting(reason, sql, user="admin", **options):
     statement = submit(sql, user, **options)
-    until(f"this waits for {reason}: {statement}", lambda: current(statement).get("waitingFor", {}).get("reason") == reason)
+    wait_until(f"this waits for {reason}: {statement}", lambda: current(statement).get("waitingFor", {}).get("reason") == reason)
     return statement
 
 
 def cancel(statement):
-    call("admin", "POST", f"statements/{statement['jobId']}/cancel")
+    api("admin").cancel(statement)
     assert ended(statement)["state"] == "cancelled"
 
 
@@ -77,7 +60,7 @@ class CoresTaken:
 
     def __enter__(self):
         self.sleeper = submit("SELECT reflect('java.lang.Thread', 'sleep', 600000L) FROM range(0, 2, 1, 2)")
-        until("the cores are taken", lambda: "usage" in current(self.sleeper))
+        wait_until("the cores are taken", lambda: "usage" in current(self.sleeper))
 
     def __exit__(self, *_):
         cancel(self.sleeper)
@@ -85,12 +68,6 @@ class CoresTaken:
 
 def folder_of(table):
     return next(it[1] for it in rows(run(f"DESCRIBE EXTENDED {table}")) if it[0] == "Location").removeprefix("file:")
-
-
-def page(path, user="admin"):
-    headers = {"Authorization": f"Bearer {TOKENS[user]}", "Accept": "text/html, */*"}
-    with urllib.request.urlopen(urllib.request.Request(f"{REST}/{path}", headers=headers)) as response:
-        return response.read().decode()
 
 
 def writes_are_seen_also_in_subqueries_and_functions():
@@ -110,6 +87,7 @@ def writes_are_seen_also_in_subqueries_and_functions():
             is_new(sql, [[wanted]])
 
 
+@long_only
 def writes_of_other_programs_and_into_shared_folders_are_seen():
     run("CREATE TABLE host USING parquet AS SELECT 1L AS id")
     run("CREATE TABLE guest (id BIGINT, p INT) USING parquet PARTITIONED BY (p)")
@@ -149,6 +127,7 @@ def views_variables_parameters_and_settings_count():
     run("RESET spark.sql.session.timeZone")
 
 
+@long_only
 def comments_labels_and_unused_variables_do_not_count():
     sql = "SELECT id + 5 AS n, '-- a' FROM one"
     is_new(f"-- Metabase:: userID: 1\n{sql}", [[6, "-- a"]], "alice")
@@ -166,6 +145,7 @@ def comments_labels_and_unused_variables_do_not_count():
     run("RESET", "bob")
 
 
+@long_only
 def hints_and_other_settings_count_and_are_named():
     sql = "SELECT id + 6 FROM one"
     run(sql)
@@ -186,6 +166,7 @@ def hints_and_other_settings_count_and_are_named():
     run("RESET", "bob")
 
 
+@long_only
 def a_rounded_clock_is_reused():
     for day in [
         "date_trunc('day', now())",
@@ -201,6 +182,7 @@ def a_rounded_clock_is_reused():
     is_refused("SELECT date_trunc('day', now() + make_dt_interval(0, int(id))) FROM one", "now()")
 
 
+@long_only
 def usual_plans_are_reused():
     for sql in [
         "WITH a AS (TABLE one), b AS (TABLE a) SELECT a.id FROM a JOIN b USING (id) WHERE EXISTS (SELECT 1 FROM one WHERE id = a.id)",
@@ -268,10 +250,10 @@ def rights_are_checked_for_each_hit():
     run("GRANT SELECT ON secret TO bob")
     hit = run("TABLE secret", "bob")
     assert hit["reused"] and "reusedFrom" not in hit and current(hit)["reusedFrom"] == source["jobId"], hit
-    assert "an equal query" in page(f"statements/{hit['jobId']}", "bob")
+    assert "an equal query" in api("bob").page(f"/statements/{hit['jobId']}")
     run("REVOKE SELECT ON secret FROM bob")
     assert ended(submit("TABLE secret", "bob"))["error"]["errorClass"] == DENIED
-    assert until("the hit has its tables", lambda: current(hit).get("reads")) == ["spark_catalog.default.secret"]
+    assert wait_until("the hit has its tables", lambda: current(hit).get("reads")) == ["spark_catalog.default.secret"]
 
 
 def a_column_cannot_pose_as_a_hit():
@@ -358,34 +340,33 @@ def reuse_can_be_switched_off():
 
 
 def people_see_it():
-    until("the usage shows it", lambda: any(it["savedCoreSeconds"] > 0 < it["reusedResults"] for it in call("bob", "GET", "usage")["usage"]))
-    assert "TABLESAMPLE can give" in page("usage") and "TABLESAMPLE" not in page("usage", "bob")
-    hits = next(it for it in page("actuator/prometheus").splitlines() if it.startswith('libra_result_reuse_total{outcome="hit"}'))
+    wait_until("the usage shows it", lambda: any(it["savedCoreSeconds"] > 0 < it["reusedResults"] for it in call("bob", "GET", "usage")["usage"]))
+    assert "TABLESAMPLE can give" in api("admin").page("/usage") and "TABLESAMPLE" not in api("bob").page("/usage")
+    hits = next(it for it in api("admin").page("/actuator/prometheus").splitlines() if it.startswith('libra_result_reuse_total{outcome="hit"}'))
     assert int(hits.split()[1]) > 30, hits
 
 
 def an_expired_result_is_computed_again():
     source, older, hit = map(run, ["SELECT id + 4 FROM one", "SELECT 1", "SELECT id + 4 FROM one"])
     call("admin", "PATCH", "settings", {"results.retention-statements": "1"})
-    until("older results are deleted", lambda: rows(current(older)) == [])
+    wait_until("older results are deleted", lambda: rows(current(older)) == [])
     assert rows(current(hit)) == [[5]]
     run("SELECT 1")
-    until("the result is deleted", lambda: rows(current(source)) == [])
+    wait_until("the result is deleted", lambda: rows(current(source)) == [])
     call("admin", "PATCH", "settings", {"results.retention-statements": None})
     is_new("SELECT id + 4 FROM one", [[5]])
 
 
-def main():
+def cases():
     run("CREATE TABLE one USING parquet AS SELECT 1L AS id")
     run("GRANT SELECT ON one TO alice, bob")
     # A text such as '12:00' means today, in any time zone. So its result lasts only until the next minute.
     time_of_day = "SELECT concat(id, ':00') BETWEEN TIMESTAMP'2020-01-01' AND TIMESTAMP'2030-01-01' FROM one"
-    until("a hit within one minute", lambda: run(time_of_day).get("reused"))
+    wait_until("a hit within one minute", lambda: run(time_of_day).get("reused"))
     this_minute = "SELECT date_trunc('minute', now()) FROM one"
-    earlier = until("a hit of the rounded clock", lambda: (it := run(this_minute)).get("reused") and it)
+    earlier = wait_until("a hit of the rounded clock", lambda: (it := run(this_minute)).get("reused") and it)
     minute = time.time() // 60
-    failures = 0
-    for check in [
+    yield from [
         writes_are_seen_also_in_subqueries_and_functions,
         writes_of_other_programs_and_into_shared_folders_are_seen,
         only_the_partitions_of_the_query_are_listed,
@@ -404,16 +385,10 @@ def main():
         flight_reads_reused_results_and_cut_ones_are_refused,
         reuse_can_be_switched_off,
         people_see_it,
-    ]:
-        try:
-            check()
-        except Exception:
-            traceback.print_exc()
-            failures += 1
-    until("the next minute", lambda: time.time() // 60 > minute)
+    ]
+    wait_until("the next minute", lambda: time.time() // 60 > minute)
     assert "reused" not in run(time_of_day) and rows(run(this_minute)) > rows(earlier)
-    an_expired_result_is_computed_again()
-    assert failures == 0, f"{failures} checks have failed"
+    yield an_expired_result_is_computed_again
 
 
-main()
+run_cases(cases())

@@ -23,16 +23,16 @@ async fn start_at_noon(spark: SparkBuilder) -> Result<SparkServer> {
         .await
 }
 
-async fn run_attacks(spark: SparkBuilder, inline_bytes: &str) -> Result<()> {
+async fn run_attacks(spark: SparkBuilder, inline_bytes: &str, form: &str) -> Result<()> {
     let spark = start_at_noon(spark).await?;
     let node = Libra::on(&spark.address()).set("libra.results.inline-bytes", inline_bytes);
-    run_with_rights(node, "real/reuse/attacks.py", &[]).await?;
+    run_with_rights(node, "real/reuse/attacks.py", &[form]).await?;
     Ok(())
 }
 
 #[tokio::test]
 async fn real_a_reused_result_is_never_stale_or_forbidden() -> Result<()> {
-    run_attacks(SparkServer::builder(), "1KiB").await
+    run_attacks(SparkServer::builder(), "1KiB", "--short").await
 }
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn long_real_reuse_is_right_with_kept_file_lists_and_without_inline_result
     let spark = SparkServer::builder()
         .conf("spark.libra.allWritersUsePlugin", "true")
         .conf("spark.sql.filesourceTableRelationCacheSize", "1000");
-    run_attacks(spark, "0").await
+    run_attacks(spark, "0", "--long").await
 }
 
 async fn run(api: &Api, session: &str, sql: &str) -> Result<Statement> {

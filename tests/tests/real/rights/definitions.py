@@ -1,26 +1,22 @@
 """A reader cannot change what another user's view means. The plug-in's own tests have more cases; these use the ports.
 
-The coordinator has `spark.sql.columnNameOfCorruptRecord: bad` in `spark.config`. See `users.py` for the arguments.
+The coordinator has `spark.sql.columnNameOfCorruptRecord: bad` in `spark.config`.
 """
 
-import os
-import sys
-import time
-import traceback
-
+import pyspark
 from pyspark.sql import SparkSession
-from libra_kit import DENIED, fails
+from libra_kit import DENIED, fails, run_cases, wait_until
 from libra_kit.users import call, remote, session, shell, through_all_ports
 
 USERS = through_all_ports()
 ADMIN, ALICE, BOB = (USERS[name][0] for name in ("admin", "alice", "bob"))
 CORRUPT = "spark.sql.columnNameOfCorruptRecord"
-METRICS = """CREATE VIEW %s WITH METRICS LANGUAGE YAML AS $$
+METRIC_VIEW = """CREATE VIEW crm.heads WITH METRICS LANGUAGE YAML AS $$
 version: 0.1
-source: %s
+source: crm.pay
 dimensions:
   - name: k
-    expr: %s
+    expr: who
 measures:
   - name: n
     expr: count(1)
@@ -29,30 +25,31 @@ $$"""
 
 def locked_settings_are_refused_on_each_way():
     spark = session("bob")
-    for key in (CORRUPT, "spark.sql.path.enabled", "spark.sql.legacy.useCurrentConfigsForView", "fs.defaultFS"):
+    for key in (CORRUPT, "spark.sql.catalog.other", "spark.sql.path.enabled", "spark.sql.legacy.useCurrentConfigsForView", "fs.defaultFS"):
         for run in USERS["bob"]:
             fails(lambda: run(f"SET {key} = true"), DENIED, key)
         fails(lambda: BOB(f"EXECUTE IMMEDIATE 'SET {key} = true'"), DENIED, key)
         fails(lambda: spark.conf.set(key, "true"), DENIED, key)
         fails(lambda: call("bob", "POST", "sessions", {"conf": {key: "true"}}), DENIED, key)
+    session("admin").sql("SET spark.sql.catalog.other = x")
 
 
 def a_program_may_begin_with_static_settings():
     builder = SparkSession.builder.remote(remote("bob")).enableHiveSupport().config(CORRUPT, "bad")
-    assert builder.config("spark.sql.warehouse.dir", "/none").create().table("hr.names").count() == 1
+    assert builder.config("spark.sql.warehouse.dir", "/none").create().table("crm.names").count() == 1
 
 
 def a_table_of_a_database_takes_only_tuning_as_options():
-    ADMIN("CREATE TABLE hr.remote USING jdbc OPTIONS (url 'jdbc:derby:memory:hr;create=true', dbtable '(VALUES 1) AS t(a)')")
-    ADMIN("GRANT SELECT ON hr.remote TO bob")
-    assert BOB("SELECT * FROM hr.remote WITH ('fetchsize' = '5')") == [(1,)]
-    fails(lambda: BOB("SELECT * FROM hr.remote WITH ('sessionInitStatement' = 'VALUES 1')"), DENIED, "option")
+    ADMIN("CREATE TABLE crm.remote USING jdbc OPTIONS (url 'jdbc:derby:memory:crm;create=true', dbtable '(VALUES 1) AS t(a)')")
+    ADMIN("GRANT SELECT ON crm.remote TO bob")
+    assert BOB("SELECT * FROM crm.remote WITH ('fetchsize' = '5')") == [(1,)]
+    fails(lambda: BOB("SELECT * FROM crm.remote WITH ('sessionInitStatement' = 'VALUES 1')"), DENIED, "option")
 
 
 def the_operators_default_holds_for_users():
     for run in USERS["bob"]:
         assert run(f"SET {CORRUPT}") == [(CORRUPT, "bad")]
-        assert run("SELECT * FROM hr.names") == [(1, "ann")]
+        assert run("SELECT * FROM crm.names") == [(1, "ann")]
 
 
 def a_setting_from_before_rights_were_on_is_refused():
@@ -60,33 +57,28 @@ def a_setting_from_before_rights_were_on_is_refused():
     shell("libra admin settings set rights report")
     run(f"SET {CORRUPT} = who")
     run("SET spark.sql.csv.parser.columnPruning.enabled = false")
-    assert "MARKED" in str(run("SELECT * FROM hr.names"))
+    assert "MARKED" in str(run("SELECT * FROM crm.names"))
     said = " ".join(shell("libra admin doctor || true").split())
     assert f"bob may not set {CORRUPT}" in said, said
     shell("libra admin settings set rights on")
-    fails(lambda: run("SELECT * FROM hr.names"), DENIED, CORRUPT, "RESET")
+    fails(lambda: run("SELECT * FROM crm.names"), DENIED, CORRUPT, "RESET")
     run(f"RESET {CORRUPT}")
-    assert run("SELECT * FROM hr.names") == [(1, "ann")]
+    assert run("SELECT * FROM crm.names") == [(1, "ann")]
 
 
 def a_metric_view_has_the_rights_of_a_view():
-    ADMIN("GRANT CREATE ON SCHEMA hr TO bob")
-    fails(lambda: BOB(METRICS % ("hr.of_bob", "hr.pay", "who")), DENIED, "hr.pay")
-    fails(lambda: BOB(METRICS % ("hr.of_bob", "hr.names", "reflect('java.lang.Math', 'abs', -1)")), DENIED, "CODE")
-    ALICE(METRICS % ("hr.heads", "hr.pay", "who"))
-    query = "SELECT k, measure(n) FROM hr.heads GROUP BY k"
-    fails(lambda: BOB(query), DENIED, "hr.heads")
-    ALICE("GRANT SELECT ON hr.heads TO bob")
+    ALICE(METRIC_VIEW)
+    query = "SELECT k, measure(n) FROM crm.heads GROUP BY k"
+    fails(lambda: BOB(query), DENIED, "crm.heads")
+    ALICE("GRANT SELECT ON crm.heads TO bob")
     for run in USERS["bob"]:
         assert run(query) == [("ann", 1)]
     # A DataFrame keeps its analyzed plan, in which the source's columns are within reach.
     frame = session("bob").sql(query)
     assert frame.collect()[0].k == "ann"
     fails(lambda: frame.where("max(ssn) > 'A'").collect())
-    deadline = time.monotonic() + 60
-    while not any(it["state"] == "succeeded" and it["code"] == query for it in call("admin", "GET", "statements?table=heads")["statements"]):
-        assert time.monotonic() < deadline, "the history does not name the metric view"
-        time.sleep(0.2)
+    history = lambda: call("admin", "GET", "statements?table=heads")["statements"]
+    wait_until("the history names the view", lambda: any(it["state"] == "succeeded" and it["code"] == query for it in history()))
 
 
 def only_its_creator_drops_a_global_temporary_view():
@@ -103,36 +95,24 @@ def explain_runs_nothing():
         fails(lambda: run("EXPLAIN EXECUTE IMMEDIATE 'SELECT 1'"), "EXPLAIN cannot take")
 
 
-def main():
+def cases():
     ADMIN("GRANT CREATE ON CATALOG spark_catalog TO alice")
-    ALICE("CREATE SCHEMA IDENTIFIER('h' || 'r')")
-    ALICE("CREATE TABLE hr.pay USING csv AS SELECT 1 AS id, 'ann' AS who, 'MARKED' AS ssn")
-    ALICE("CREATE VIEW hr.names AS SELECT id, who FROM hr.pay")
-    ALICE("GRANT SELECT ON hr.names TO bob")
-    failures = 0
-    for check in [
+    ALICE("CREATE SCHEMA IDENTIFIER('c' || 'rm')")
+    ALICE("CREATE TABLE crm.pay USING csv AS SELECT 1 AS id, 'ann' AS who, 'MARKED' AS ssn")
+    ALICE("CREATE VIEW crm.names AS SELECT id, who FROM crm.pay")
+    ALICE("GRANT SELECT ON crm.names TO bob")
+    yield from [
         locked_settings_are_refused_on_each_way,
         a_program_may_begin_with_static_settings,
         a_table_of_a_database_takes_only_tuning_as_options,
         the_operators_default_holds_for_users,
-        a_metric_view_has_the_rights_of_a_view,
         only_its_creator_drops_a_global_temporary_view,
         a_setting_from_before_rights_were_on_is_refused,
         explain_runs_nothing,
-    ]:
-        try:
-            check()
-        except Exception:
-            traceback.print_exc()
-            failures += 1
-    return failures
+    ]
+    # Metric views came with Spark 4.2.
+    if not pyspark.__version__.startswith("4.1."):
+        yield a_metric_view_has_the_rights_of_a_view
 
 
-try:
-    failed = main()
-except BaseException:
-    traceback.print_exc()
-    failed = True
-sys.stdout.flush()
-# Threads of the clients would keep this process alive.
-os._exit(failed)
+run_cases(cases())

@@ -1,7 +1,7 @@
-"""Rights in a session with an exclusive server. See `users.py` for the arguments."""
+"""Rights in a session with an exclusive server."""
 
 from libra_kit import DENIED
-from libra_kit.users import call
+from libra_kit.users import api, call
 
 CREATE = "CREATE TABLE mine (a INT) USING parquet"
 GRANT = {"right": "CREATE", "object": "spark_catalog.default", "to": "user:bob"}
@@ -9,10 +9,7 @@ GRANT = {"right": "CREATE", "object": "spark_catalog.default", "to": "user:bob"}
 
 def error_of(sql):
     """The class of the error; None if the statement succeeds."""
-    statement = call("bob", "POST", "sessions/bob/statements?wait=40", {"code": sql})
-    while statement["state"] in ("queued", "running"):
-        statement = call("bob", "GET", f"statements/{statement['jobId']}?wait=40")
-    return statement.get("error", {}).get("errorClass")
+    return api("bob").run(sql, session="bob").get("error", {}).get("errorClass")
 
 
 assert error_of(CREATE) == DENIED

@@ -1,24 +1,23 @@
 """Each kind of statement: refused without a right, and allowed with exactly the grants that it needs.
 
 Alice owns the tables, Bob owns nothing. The ports take turns with SQL. With LIBRA_TEST_REPEATS each kind goes through
-all of them.
-
-See `users.py` for the arguments.
+all of them. The short form checks each refusal, but tries each set of grants only with its first kind.
+The plug-in's `RequiredRightsTest` has more forms of queries.
 """
 
 import os
-import sys
 import tempfile
-import traceback
 import zipfile
 from pathlib import Path
 
 from pyspark.ml.feature import Binarizer
 from pyspark.sql.functions import udf, udtf
-from libra_kit import DENIED
+from libra_kit import DENIED, IS_LONG, equal, fails, run_cases
 from libra_kit.users import check_query_only_reads, session, through_all_ports
 
 USERS = through_all_ports()
+admin, alice = USERS["admin"][0], USERS["alice"][0]
+NOTEBOOK = session("bob")
 FILES = Path(tempfile.mkdtemp())
 DATABASE = "jdbc:derby:memory:rights;create=true"
 ONE_ROW = "(VALUES 1) AS t(a)"
@@ -137,9 +136,6 @@ def in_active_session(action):
 KINDS = [
     ("a table", "SELECT * FROM sales.orders", ORDERS),
     ("a subquery", "SELECT (SELECT max(id) FROM sales.orders)", ORDERS),
-    ("a subquery of a condition", "SELECT 1 WHERE EXISTS (SELECT 1 FROM sales.orders)", ORDERS),
-    ("a common table expression", "WITH o AS (SELECT * FROM sales.orders) SELECT * FROM o", ORDERS),
-    ("two tables", "SELECT * FROM sales.orders JOIN sales.parts USING (id)", ORDERS + PARTS),
     ("a function that reads", "SELECT sales.count_orders()", ORDERS),
     ("a view, with its owner's rights", "SELECT * FROM sales.cheap", ["SELECT ON sales.cheap"]),
     ("a schema", "SELECT * FROM sales.orders", ["SELECT ON SCHEMA sales"]),
@@ -243,81 +239,46 @@ FREE = [
 ]
 
 
-def refusal(run, action):
-    """The error if the action was refused, and None if it ran."""
-    try:
-        run(action)
-    except Exception as error:
-        if DENIED in str(error):
-            return str(error)
-        raise
-    return None
-
-
 def set_up():
     for statement in SETUP:
-        USERS["alice"][0](statement)
+        alice(statement)
 
 
-def check(number, kind, bob):
-    """What is wrong with a kind of statement; None if nothing is."""
-    what, action, grants = kind
-    ports = USERS["bob"] if isinstance(action, str) else [lambda action: action(bob)]
-    admin = USERS["admin"][0]
-    if "LIBRA_TEST_REPEATS" not in os.environ:
-        ports = [ports[number % len(ports)]]
-    try:
-        if not all(refusal(run, action) for run in ports):
-            return f"{what}: not refused"
-        if isinstance(action, str):
-            check_query_only_reads(action, grants)
-    except Exception as error:
-        return f"{what}: another error: {str(error)[:300]}"
+def is_refused(_name, ports, action, grants):
+    for run in ports:
+        fails(lambda: run(action), DENIED)
+    if isinstance(action, str):
+        check_query_only_reads(action, grants)
+
+
+def runs_with_its_grants(_name, ports, action, grants):
     for run in ports:
         for grant in grants:
             admin(f"GRANT {grant} TO bob")
         try:
-            error = refusal(run, action)
-        except Exception as other:
-            error = f"another error: {other}"
+            run(action)
         finally:
             # This comes first: Bob owns a view that he has altered, and OWN cannot be revoked from an owner.
             if grants[0].startswith(("CREATE", "OWN")):
                 set_up()
             for grant in grants:
                 admin(f"REVOKE {grant} FROM bob")
-        if error:
-            return f"{what}: refused, although granted: {error[:300]}"
-    return None
 
 
-def lists(bob):
-    """What is wrong with the lists of tables."""
-    alice = USERS["alice"][0]
+def needs_no_right(sql):
+    USERS["bob"][1](sql)
+
+
+def listings_hide_the_tables_of_others():
     alice("DROP TABLE sales.replaced")
     alice("DROP TABLE sales.of_bob")
-    tables = [row.tableName for row in bob.sql("SHOW TABLES IN sales").collect() if not row.isTemporary]
-    extended = bob.sql("SHOW TABLE EXTENDED IN sales LIKE '*'").collect()
-    extended = [row.tableName for row in extended if not row.isTemporary]
-    listed = [table.name for table in bob.catalog.listTables("sales") if not table.isTemporary]
-    if tables or extended or listed:
-        return f"Bob sees {tables}, {extended}, {listed}"
-    if not alice("SHOW TABLES IN sales") or not alice("SHOW TABLE EXTENDED IN sales LIKE '*'"):
-        return "Alice does not see her tables"
-    return None
+    for sql in ("SHOW TABLES IN sales", "SHOW TABLE EXTENDED IN sales LIKE '*'"):
+        equal([row for row in NOTEBOOK.sql(sql).collect() if not row.isTemporary], [], sql)
+        assert alice(sql), sql
+    equal([table for table in NOTEBOOK.catalog.listTables("sales") if not table.isTemporary], [])
 
 
-def settings(bob):
-    """What is wrong with the settings that give the names of tables their meaning."""
-    key = "spark.sql.catalog.other"
-    attempts = [(run, f"SET {key} = x") for run in USERS["bob"]] + [(lambda value: bob.conf.set(key, value), "x")]
-    if not all(refusal(*attempt) for attempt in attempts):
-        return f"Bob can set {key}"
-    return refusal(USERS["admin"][1], f"SET {key} = x")
-
-
-def main():
-    admin, bob = USERS["admin"][0], session("bob")
+def cases():
     admin("GRANT CREATE ON CATALOG spark_catalog TO alice")
     set_up()
     frame(session("admin")).write.parquet(f"{FILES}/rows")
@@ -327,20 +288,17 @@ def main():
     admin(f"CREATE TABLE sales.stored USING jdbc OPTIONS (url '{DATABASE}', dbtable 'stored')")
     admin("CREATE TABLE sales.of_bob (id INT, price INT) USING parquet")
     admin("GRANT OWN ON sales.of_bob TO bob")
-    wrong = [check(number, kind, bob) for number, kind in enumerate(KINDS)]
-    connect = USERS["bob"][1]
-    wrong += [refusal(connect, statement) for statement in FREE] + [lists(bob), settings(bob)]
-    wrong = [error for error in wrong if error]
-    print("\n".join(wrong))
-    print(f"{len(KINDS)} kinds, {len(wrong)} wrong")
-    return bool(wrong)
+    tried = []
+    for number, (name, action, grants) in enumerate(KINDS):
+        ports = USERS["bob"] if isinstance(action, str) else [lambda action: action(NOTEBOOK)]
+        if "LIBRA_TEST_REPEATS" not in os.environ:
+            ports = [ports[number % len(ports)]]
+        yield is_refused, name, ports, action, grants
+        if IS_LONG or grants not in tried:
+            tried.append(grants)
+            yield runs_with_its_grants, name, ports, action, grants
+    yield from ((needs_no_right, sql) for sql in FREE)
+    yield listings_hide_the_tables_of_others
 
 
-try:
-    failed = main()
-except BaseException:
-    traceback.print_exc()
-    failed = True
-sys.stdout.flush()
-# Threads of the clients would keep this process alive.
-os._exit(failed)
+run_cases(cases())

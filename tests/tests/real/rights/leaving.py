@@ -1,24 +1,20 @@
 """Ann changes her team, and then leaves. She has open connections on each port of three nodes.
 
-See `users.py` for the arguments. One more follows: for each node the URL of REST, and the ports of Spark Connect,
+The last argument has for each node the URL of REST, and the ports of Spark Connect,
 Flight SQL, Thrift and Livy. The script prints times and does not judge them, because tests share the machine.
 """
 
 import json
-import os
 import sys
 import tempfile
 import threading
 import time
-import traceback
-import urllib.request
 from pathlib import Path
 
 from adbc_driver_flightsql import dbapi
 from pyhive import hive
-from pyspark.sql import SparkSession
-from libra_kit import DENIED, fails
-from libra_kit.users import TOKENS, add_user, call, rest, session, shell
+from libra_kit import DENIED, LivySession, Rest, fails, has_ended, request, run_cases, spark_session, wait_until
+from libra_kit.users import TOKENS, add_user, api, call, rest, session, shell
 
 NODES = json.loads(sys.argv[5])
 FOLDER = Path(tempfile.mkdtemp())
@@ -26,32 +22,23 @@ SELECT = "SELECT count(*) AS people FROM salaries"
 SLEEP = "SELECT java_method('java.lang.Thread', 'sleep', 600000L + id) FROM range(0, 1, 1, 1)"
 
 
-def until(check):
-    deadline = time.time() + 120
-    while not (value := check()):
-        assert time.time() < deadline, "timed out"
-        time.sleep(0.05)
-    return value
-
-
-def send(url, body=None, accept="application/json"):
-    headers = {"Authorization": f"Bearer {TOKENS['ann']}", "Content-Type": "application/json", "Accept": accept}
-    return urllib.request.urlopen(urllib.request.Request(url, body and json.dumps(body).encode(), headers))
+def open_events(url):
+    return request("GET", url, headers=api("ann", {"Accept": "text/event-stream"}).headers)
 
 
 def over_rest(url):
+    ann = Rest(url, TOKENS["ann"])
+
     def run(sql):
-        statement = json.load(send(f"{url}/api/v1/sessions/default/statements?wait=0", {"code": sql}))
-        path = f"{url}/api/v1/statements/{statement['jobId']}"
-        send(f"{path}/events", accept="text/event-stream").read()
-        statement = json.load(send(path))
-        assert statement["state"] == "succeeded", statement
+        statement = ann.submit(sql)
+        open_events(f"{url}/api/v1/statements/{statement['jobId']}/events").read()
+        ann.rows_of(ann.current(statement))
 
     return run
 
 
 def over_connect(port):
-    spark = SparkSession.builder.remote(f"sc://127.0.0.1:{port}/;authorization=Bearer%20{TOKENS['ann']}").create()
+    spark = spark_session(f"sc://127.0.0.1:{port}/;authorization=Bearer%20{TOKENS['ann']}")
     return lambda sql: spark.sql(sql).collect()
 
 
@@ -75,15 +62,7 @@ def over_thrift(port):
 
 
 def over_livy(port):
-    url = f"http://127.0.0.1:{port}/sessions"
-    url += f"/{json.load(send(url, {'kind': 'sql'}))['id']}/statements"
-
-    def run(sql):
-        number = json.load(send(url, {"code": sql}))["id"]
-        output = until(lambda: json.load(send(f"{url}/{number}"))["output"])
-        assert output["status"] == "ok", output
-
-    return run
+    return LivySession(f"127.0.0.1:{port}", TOKENS["ann"]).sql
 
 
 def last_pools():
@@ -112,13 +91,13 @@ def changes_her_team(clients):
 
 def active_statements():
     statements = call("admin", "GET", "statements?user=ann&limit=20")["statements"]
-    return [it for it in statements if it["state"] in ("queued", "running")]
+    return [it for it in statements if not has_ended(it)]
 
 
 def start_batch():
     (FOLDER / "job.py").write_text(f"import time\nopen('{FOLDER}/runs', 'w').close()\ntime.sleep(600)")
     batch = call("ann", "POST", "batches", {"file": f"{FOLDER}/job.py"})["batchId"]
-    until((FOLDER / "runs").exists)
+    wait_until("the batch runs", (FOLDER / "runs").exists)
     return batch
 
 
@@ -127,9 +106,9 @@ def leaves(clients):
     notebook = session("ann")
     stream = notebook.readStream.format("rate").load().writeStream.format("noop").trigger(processingTime="5 seconds")
     stream = stream.option("checkpointLocation", f"{FOLDER}/stream").start()
-    until(lambda: stream.lastProgress is not None or not stream.isActive)
+    wait_until("the stream runs", lambda: stream.lastProgress is not None or not stream.isActive)
     assert stream.isActive, stream.exception()
-    pages = {f"console {url}": send(f"{url}/console/live", accept="text/event-stream") for url, *_ in NODES}
+    pages = {f"console {url}": open_events(f"{url}/console/live") for url, *_ in NODES}
     ends = {}
 
     def wait(name, action):
@@ -140,23 +119,23 @@ def leaves(clients):
     actions |= {name: page.read for name, page in pages.items()}
     for item in actions.items():
         threading.Thread(target=wait, args=item, daemon=True).start()
-    until(lambda: ends or len(active_statements()) == len(clients) + 1)
-    until(lambda: ends or any(it.get("progress", {}).get("totalTasks") for it in active_statements()))
+    wait_until("all statements are active", lambda: ends or len(active_statements()) == len(clients) + 1)
+    wait_until("a task runs", lambda: ends or any(it.get("progress", {}).get("totalTasks") for it in active_statements()))
     assert not ends, ends
 
     began = time.time()
     print(shell("libra admin users disable ann"), f"the command: {time.time() - began:.2f} s")
     for url, *_ in NODES:
-        fails(lambda: send(f"{url}/api/v1/me"), "401")
+        fails(lambda: Rest(url, TOKENS["ann"]).call("GET", "me"), "401")
     sessions = lambda: call("admin", "GET", "sessions")["sessions"]
-    for what, has_ended in {
+    for what, is_over in {
         "statements": lambda: not active_statements(),
         "sessions": lambda: all(it["state"] == "closed" for it in sessions() if it["user"] == "ann"),
         "batch": lambda: call("admin", "GET", f"batches/{batch}")["state"] == "cancelled",
     }.items():
-        until(has_ended)
+        wait_until(f"the end of her {what}", is_over)
         print(f"{what}: {time.time() - began:.2f} s")
-    until(lambda: len(ends) == len(actions))
+    wait_until("all clients have an error", lambda: len(ends) == len(actions))
     for name, (at, error) in sorted(ends.items()):
         print(f"{name}: {at - began:.2f} s: {error[:160]}")
     last = call("admin", "GET", f"statements?user=ann&limit={len(clients) + 1}")["statements"]
@@ -208,15 +187,4 @@ shell(f"libra admin rights grant CODE --to ann; libra admin rights grant PATH fi
 rest("ann")("CREATE TABLE notes AS SELECT 'a' AS text")
 PORTS = [over_rest, over_connect, over_flight, over_thrift, over_livy]
 CLIENTS = {f"{port.__name__} {address}": port(address) for node in NODES for port, address in zip(PORTS, node)}
-status = 0
-try:
-    changes_her_team(CLIENTS)
-    leaves(CLIENTS)
-    ben_gets_her_tables()
-    an_administrator_leaves()
-except Exception:
-    traceback.print_exc()
-    status = 1
-sys.stdout.flush()
-# Python can hang at its end while so many clients are open.
-os._exit(status)
+run_cases([(changes_her_team, CLIENTS), (leaves, CLIENTS), ben_gets_her_tables, an_administrator_leaves])

@@ -1,19 +1,18 @@
-"""Paths and reuse on a Spark whose default file system is HDFS. After the arguments of `users.py`: the URL of WebHDFS."""
+"""Paths and reuse on a Spark whose default file system is HDFS. After the arguments of `libra_kit.users`: the URL of WebHDFS."""
 
 import sys
 import tempfile
-import urllib.request
 from pathlib import Path
 
-from libra_kit import DENIED, fails
-from libra_kit.users import call, rest
+from libra_kit import DENIED, fails, request
+from libra_kit.users import api, rest
 
 ADMIN, BOB = rest("admin"), rest("bob")
 
 
 def as_superuser(path, operation):
     url = f"{sys.argv[5]}/webhdfs/v1{path}?user.name=hdfs&op={operation}"
-    urllib.request.urlopen(urllib.request.Request(url, method="PUT"), timeout=60).close()
+    request("PUT", url).close()
 
 
 def a_grant_on_hdfs_does_not_open_the_drivers_disk(local):
@@ -37,10 +36,7 @@ def a_grant_on_hdfs_does_not_open_the_drivers_disk(local):
 
 def a_result_is_not_reused_after_a_file_became_unreadable():
     def query():
-        statement = call("bob", "POST", "sessions/default/statements?wait=50", {"code": "SELECT id FROM numbers"})
-        while "completedAt" not in statement:
-            statement = call("bob", "GET", f"statements/{statement['jobId']}?wait=50")
-        return statement
+        return api("bob").run("SELECT id FROM numbers")
 
     BOB("CREATE TABLE numbers USING parquet AS SELECT 1 AS id")
     [(url,)] = BOB("SELECT _metadata.file_path FROM numbers")

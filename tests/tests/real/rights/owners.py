@@ -1,18 +1,18 @@
-"""Tables, views and schemas change their owner. After the arguments of `users.py` come pairs such as `ice:iceberg`: a
+"""Tables, views and schemas change their owner. After the arguments of `libra_kit.users` come pairs such as `ice:iceberg`: a
 catalog and a format. The old owner has a notebook on each Spark server.
 """
 
+import os
 import sys
-from pathlib import Path
 
-sys.path.append(str(Path(__file__).parents[1] / "lake"))
-from common import SCHEMA, admin, equal, eventually, run_cases  # noqa: E402
-from libra_kit import DENIED, fails
-from libra_kit.users import PORTS, add_user, call, rest, session, shell
+from libra_kit import DENIED, equal, eventually, fails, run_cases
+from libra_kit.users import PORTS, add_user, api, call, rest, session, shell
 
 FORMATS = [it.split(":") for it in sys.argv[5:]]
+# Several runs can share a catalog.
+SCHEMA = f"s{os.getpid()}"
 HOME = f"spark_catalog.{SCHEMA}"
-ann, ben, bob = rest("ann"), rest("ben"), rest("bob")
+admin, ann, ben, bob = rest("admin"), rest("ann"), rest("ben"), rest("bob")
 
 
 def owner(name):
@@ -44,8 +44,7 @@ def the_old_owner_keeps_nothing(catalog, using):
         reads += [spark.table(t).where("id > 0").cache().collect, spark.table("kept").collect]
     equal([read() for read in reads], len(reads) * [[(1,)]])
     if using != "hive":
-        submit = ("ann", "POST", "sessions/default/statements?wait=40", {"code": f"SELECT id FROM {t}"})
-        eventually(lambda: "reused" in call(*submit), True, "reuse")
+        eventually(lambda: "reused" in api("ann").run(f"SELECT id FROM {t}"), True, "reuse")
     equal([allowed("ann", t), allowed("ben", t)], [True, False])
     fails(lambda: bob(f"ALTER TABLE {t} OWNER TO bob"), DENIED)
     equal(ann(f"ALTER TABLE {t} OWNER TO ben"), [])
@@ -154,9 +153,9 @@ def cases():
     for catalog, using in FORMATS:
         yield the_old_owner_keeps_nothing, catalog, using
         yield the_owner_of_a_schema_has_its_tables, catalog, using
-    yield (an_owner_changes_through_each_port,)
-    yield (a_view_reads_as_its_new_owner,)
-    yield (all_of_an_owner_is_handed_over,)
+    yield an_owner_changes_through_each_port
+    yield a_view_reads_as_its_new_owner
+    yield all_of_an_owner_is_handed_over
 
 
 run_cases(cases())

@@ -1,8 +1,4 @@
-"""Rights through REST, Spark Connect and Flight SQL: refused, granted, revoked and reported.
-
-See `users.py` for the arguments. One more follows: the number of revocations under load, and of rounds of about ten
-statements whose missing rights are reported.
-"""
+"""Rights through REST, Spark Connect and Flight SQL: refused, granted, revoked and reported. The cases build on each other."""
 
 import contextlib
 import getpass
@@ -13,52 +9,46 @@ import sys
 import tempfile
 import threading
 import time
-import traceback
 import zipfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from libra_kit import DENIED, fails
-from libra_kit.users import PORTS, call, flight_connection, remote, session, shell, through_all_ports
+from libra_kit import DENIED, IS_LONG, fails, long_only, run_cases, wait_until
+from libra_kit.users import PORTS, api, call, flight_connection, remote, session, shell, through_all_ports
 
-# Libra records the tables of a statement some seconds after its end.
-RECORDED_WITHIN = 40
-REPEATS = int(sys.argv[5])
+# The number of revocations under load, and of rounds of statements whose missing rights are reported.
+REPEATS = int(os.environ.get("LIBRA_TEST_REPEATS", 20)) if IS_LONG else 1
 USERS = through_all_ports()
+admin, alice, bob = (USERS[name][0] for name in ("admin", "alice", "bob"))
 FOLDER = Path(tempfile.mkdtemp())
 
 
 def refused(user, sql):
     """Checks that a statement is refused through all ports."""
-    for port, run in zip(PORTS, USERS[user]):
-        try:
-            rows = run(sql)
-        except Exception as error:
-            assert DENIED in str(error), f"{port.__name__}: {sql}: {error}"
-        else:
-            raise AssertionError(f"{port.__name__}: {user} ran {sql}: {rows}")
+    for run in USERS[user]:
+        fails(lambda: run(sql), DENIED)
 
 
-def allowed(user, sql, expected=None):
+def allowed(user, sql, expected):
     """Checks the rows of a statement through all ports."""
     for port, run in zip(PORTS, USERS[user]):
         rows = run(sql)
-        assert expected is None or rows == expected, f"{port.__name__}: {sql}: {rows}"
+        assert rows == expected, f"{port.__name__}: {sql}: {rows}"
 
 
-def grants():
+def grants_and_revocations_hold_on_each_port():
     select = "SELECT count(*) FROM salaries"
-    admin, alice = USERS["admin"][0], USERS["alice"]
     admin("GRANT CREATE ON SCHEMA default TO alice")
-    alice[0]("CREATE TABLE salaries (name STRING, amount INT) USING parquet")
-    alice[0]("INSERT INTO salaries VALUES ('alice', 10), ('bob', 20)")
+    alice("CREATE TABLE salaries (name STRING, amount INT) USING parquet")
+    alice("INSERT INTO salaries VALUES ('alice', 10), ('bob', 20)")
     refused("bob", select)
     refused("bob", "GRANT SELECT ON salaries TO bob")
-    for run in alice:
+    for run in USERS["alice"]:
         run("GRANT SELECT ON salaries TO bob")
         allowed("bob", select, [(2,)])
         run("REVOKE SELECT ON salaries FROM bob")
         refused("bob", select)
-    alice[1]("GRANT SELECT ON TABLE default.salaries TO `group analysts`")
+    USERS["alice"][1]("GRANT SELECT ON TABLE default.salaries TO `group analysts`")
     allowed("bob", select, [(2,)])
     shown = [
         ("alice", "OWN", "TABLE", "spark_catalog.default.salaries"),
@@ -73,9 +63,9 @@ def grants():
     refused("bob", "INSERT INTO salaries VALUES ('bob', 1000)")
 
 
-def lists():
+def listings_follow_the_grants():
     """Flight SQL lists what a user may read. REST lists the grants that apply to a user or a table."""
-    USERS["alice"][0]("CREATE TABLE hidden (a INT) USING parquet")
+    alice("CREATE TABLE hidden (a INT) USING parquet")
     catalogs = flight_connection("bob").adbc_get_objects(depth="tables").read_all().to_pylist()
     schemas = [schema for catalog in catalogs for schema in catalog["catalog_db_schemas"]]
     tables = [table["table_name"] for schema in schemas for table in schema["db_schema_tables"]]
@@ -90,13 +80,13 @@ def lists():
     assert "group analysts" in shell("libra admin rights list --user bob --object default.salaries")
 
 
-def dbt():
+@long_only
+def dbt_manages_grants():
     """dbt grants what its project says, reads the grants back, and revokes the others."""
     (FOLDER / "models").mkdir()
     (FOLDER / "dbt_project.yml").write_text("{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}")
     output = "{type: spark, method: session, host: none, schema: default}"
     (FOLDER / "profiles.yml").write_text(f"shop: {{target: test, outputs: {{test: {output}}}}}")
-    alice = USERS["alice"][0]
     models = {"totals": "bob", "plain": "analysts", "word": "GROUP analysts", "colon": "group:analysts"}
     for model, name in models.items():
         config = "{{ config(materialized='incremental', grants={'select': ['%s']}) }}" % name
@@ -111,7 +101,6 @@ def dbt():
 
 
 def a_revoke_that_takes_nothing_away_is_an_error():
-    admin = USERS["admin"][0]
     admin("CREATE SCHEMA tpch")
     admin("CREATE TABLE tpch.orders USING parquet AS SELECT 1 AS id")
     assert admin("GRANT SELECT ON SCHEMA tpch TO GROUP analysts") == []
@@ -135,17 +124,16 @@ def a_revoke_that_takes_nothing_away_is_an_error():
 
 
 def own_cannot_be_revoked_from_a_creator():
-    fails(lambda: USERS["admin"][0]("REVOKE OWN ON salaries FROM alice"), "OWNER TO")
-    fails(lambda: USERS["admin"][0]("REVOKE SELECT ON salaries FROM alice"), "alice is the owner")
+    fails(lambda: admin("REVOKE OWN ON salaries FROM alice"), "OWNER TO")
+    fails(lambda: admin("REVOKE SELECT ON salaries FROM alice"), "alice is the owner")
     fails(lambda: shell("libra admin rights revoke OWN default.salaries --from alice 2>&1"), "OWNER TO")
-    assert USERS["admin"][0]("SHOW GRANTS ON SCHEMA tpch") == [("admins", "OWN", "SCHEMA", "spark_catalog.tpch")]
+    assert admin("SHOW GRANTS ON SCHEMA tpch") == [("admins", "OWN", "SCHEMA", "spark_catalog.tpch")]
 
 
 def names_of_groups_and_unknown_names():
-    admin = USERS["admin"][0]
     for run, name in zip(USERS["admin"], ["analysts", "GROUP analysts", "group:analysts"]):
         assert run(f"grant select on tpch.orders to `{name}`") == []
-        assert USERS["bob"][0]("SELECT * FROM tpch.orders") == [(1,)]
+        assert bob("SELECT * FROM tpch.orders") == [(1,)]
         assert run(f"revoke select on tpch.orders from `{name}`") == []
         assert call("admin", "GET", "rights?object=spark_catalog.tpch.orders")["grants"] == []
     for run in USERS["admin"]:
@@ -159,14 +147,13 @@ def names_of_groups_and_unknown_names():
 
 
 def who_replaces_a_table_does_not_change_its_owner():
-    admin, alice = USERS["admin"][0], USERS["alice"][0]
     alice("CREATE TABLE nightly USING parquet AS SELECT 'old' AS who")
     alice("CREATE VIEW latest AS SELECT 'old' AS who")
     alice("GRANT SELECT ON nightly TO analysts")
     shown = {name: alice(f"SHOW GRANTS ON {name}") for name in ("nightly", "latest")}
     session("admin").sql("SELECT current_user() AS who").write.mode("overwrite").saveAsTable("nightly")
     admin("CREATE OR REPLACE VIEW latest AS SELECT current_user() AS who")
-    assert alice("SELECT * FROM nightly") == USERS["bob"][0]("SELECT * FROM nightly") == [("admins",)]
+    assert alice("SELECT * FROM nightly") == bob("SELECT * FROM nightly") == [("admins",)]
     assert alice("SELECT * FROM latest") == [("alice",)]
     assert {name: alice(f"SHOW GRANTS ON {name}") for name in shown} == shown
     script = "BEGIN CREATE OR REPLACE VIEW latest AS SELECT 1 AS n; SELECT current_user(); END"
@@ -174,7 +161,7 @@ def who_replaces_a_table_does_not_change_its_owner():
     assert alice("SHOW GRANTS ON latest") == shown["latest"]
     # Bob's text must not run with Alice's rights.
     alice("GRANT OWN ON latest TO bob")
-    USERS["bob"][0]("CREATE OR REPLACE VIEW latest AS SELECT 2 AS n")
+    bob("CREATE OR REPLACE VIEW latest AS SELECT 2 AS n")
     assert ("alice", "OWN", "TABLE") not in [row[:3] for row in admin("SHOW GRANTS ON latest")]
     assert ("alice", "OWN", "TABLE") in [row[:3] for row in shown["latest"]]
     for change, owner in [
@@ -187,12 +174,11 @@ def who_replaces_a_table_does_not_change_its_owner():
         alice("CREATE VIEW altered AS SELECT 1 AS n")
         admin("GRANT OWN ON altered TO GROUP analysts")
         with contextlib.suppress(RuntimeError):
-            USERS["bob"][0](f"ALTER VIEW altered {change}")
+            bob(f"ALTER VIEW altered {change}")
         assert (owner, "OWN", "TABLE") in [row[:3] for row in admin("SHOW GRANTS ON altered")], change
 
 
 def a_refusal_names_the_grant_and_is_collected():
-    alice = USERS["alice"][0]
     file = FOLDER / "it's.csv"
     file.write_text("1")
     spark = session("alice")
@@ -207,18 +193,17 @@ def a_refusal_names_the_grant_and_is_collected():
         assert any(right in line and line.endswith("--to alice") for line in missing.splitlines()), missing
     for (action, _), refusal in zip(attempts, refusals):
         grant = re.search("to run: (GRANT .*? TO alice)", refusal).group(1)
-        assert USERS["admin"][0](grant) == []
+        assert admin(grant) == []
         action()
     assert "alice" not in shell("libra admin rights missing")
     # A view of files still runs with the rights of its owner.
-    USERS["admin"][0](f"CREATE VIEW of_file AS SELECT * FROM csv.`{file}`")
-    USERS["admin"][0]("GRANT SELECT ON of_file TO bob")
-    assert USERS["bob"][0]("SELECT * FROM of_file") == [("1",)]
+    admin(f"CREATE VIEW of_file AS SELECT * FROM csv.`{file}`")
+    admin("GRANT SELECT ON of_file TO bob")
+    assert bob("SELECT * FROM of_file") == [("1",)]
 
 
-def views():
+def a_view_hides_columns_and_rows():
     """The recipe of the guide: columns hidden, and rows for their own user only."""
-    alice = USERS["alice"][0]
     alice("REVOKE SELECT ON salaries FROM GROUP analysts")
     alice("CREATE VIEW my_salary AS SELECT amount FROM salaries WHERE name = current_user()")
     alice("GRANT SELECT ON my_salary TO everyone")
@@ -229,20 +214,15 @@ def views():
     refused("bob", "SELECT * FROM salaries")
 
 
-def search():
-    """Who read `salaries`?"""
-    deadline = time.monotonic() + RECORDED_WITHIN
-    users = set()
-    while users != {"alice", "bob"} and time.monotonic() < deadline:
-        for user in ("alice", "bob"):
-            found = call("admin", "GET", f"statements?table=salaries&user={user}")["statements"]
-            if any("spark_catalog.default.salaries" in it.get("reads", []) for it in found):
-                users.add(user)
-        time.sleep(0.5)
-    assert users == {"alice", "bob"}, users
+def the_history_names_the_readers_of_a_table():
+    def has_read(user):
+        found = call("admin", "GET", f"statements?table=salaries&user={user}")["statements"]
+        return any("spark_catalog.default.salaries" in it.get("reads", []) for it in found)
+
+    wait_until("the history has both readers", lambda: has_read("alice") and has_read("bob"))
 
 
-def revokes():
+def a_revocation_holds_at_once_under_load():
     """No statement that is sent after the answer to a revocation reads the table."""
     grant = {"right": "SELECT", "object": "spark_catalog.default.salaries", "to": "user:bob"}
     ended = threading.Event()
@@ -256,40 +236,28 @@ def revokes():
                 run("SELECT count(*) FROM salaries")
             except Exception as error:
                 assert DENIED in str(error), error
-                denied.append((sent, time.monotonic()))
+                denied.append(sent)
             else:
-                read.append((sent, time.monotonic()))
+                read.append(sent)
 
-    threads = [threading.Thread(target=load, args=[port], daemon=True) for port in PORTS]
-    for thread in threads:
-        thread.start()
-    revoked = []
-    for _ in range(REPEATS):
-        count = len(read)
-        call("admin", "POST", "rights", grant)
-        # The grant is seen to work before it is revoked.
-        while len(read) < count + len(PORTS):
-            assert all(thread.is_alive() for thread in threads)
-            time.sleep(0.01)
-        call("admin", "DELETE", "rights", grant)
-        since = time.monotonic()
-        refused("bob", "SELECT count(*) FROM salaries")
-        revoked.append((since, time.monotonic()))
-    ended.set()
-    for thread in threads:
-        thread.join()
-
-    def inside(statements):
-        """Those sent after a revocation and answered before the next grant."""
-        return [it for it in statements if any(since < it[0] and it[1] < until for since, until in revoked)]
-
-    late = inside(read)
-    print(f"{REPEATS} revocations: after them {len(late)} reads, {len(inside(denied))} refusals", flush=True)
-    assert not late
-    assert len(inside(denied)) >= REPEATS
+    with ThreadPoolExecutor(len(PORTS)) as threads:
+        loads = threads.map(load, PORTS)
+        try:
+            for _ in range(REPEATS):
+                count = len(read)
+                call("admin", "POST", "rights", grant)
+                wait_until("the grant works", lambda: len(read) >= count + len(PORTS))
+                call("admin", "DELETE", "rights", grant)
+                since = time.monotonic()
+                refused("bob", "SELECT count(*) FROM salaries")
+                wait_until("the load is refused", lambda: max(denied, default=0) > since)
+                assert max(read) < since
+        finally:
+            ended.set()
+            list(loads)
 
 
-def mixed(number):
+def mixed(number, path):
     """Statements of Bob's that need several rights and leave no tables."""
     return [
         "SELECT name FROM salaries",
@@ -302,13 +270,12 @@ def mixed(number):
         f"DROP VIEW seen_{number}",
         f"DROP TABLE copy_{number}",
         "DESCRIBE TABLE teams",
-        "SELECT * FROM parquet.`{path}`",
+        f"SELECT * FROM parquet.`{path}`",
     ]
 
 
 def mixed_load(path):
-    """Runs them through all ports at once. Returns their errors."""
-    errors = []
+    """Runs them through all ports at once."""
     jar = FOLDER / "tool.jar"
     with zipfile.ZipFile(jar, "w") as file:
         file.writestr("tool.txt", "x")
@@ -316,23 +283,15 @@ def mixed_load(path):
 
     def load(first, run):
         for number in range(first, REPEATS, len(PORTS)):
-            for sql in mixed(number):
-                try:
-                    run(sql.replace("{path}", path))
-                except Exception as error:
-                    errors.append(f"{sql}: {error}")
+            for sql in mixed(number, path):
+                run(sql)
 
-    threads = [threading.Thread(target=load, args=pair) for pair in enumerate(USERS["bob"])]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    return errors
+    with ThreadPoolExecutor(len(PORTS)) as threads:
+        list(threads.map(load, range(len(PORTS)), USERS["bob"]))
 
 
-def report():
+def reported_rights_are_sufficient():
     """What was reported as missing is enough when it is granted."""
-    alice = USERS["alice"][0]
     alice("CREATE TABLE teams USING parquet AS SELECT 'bob' AS name, 'red' AS team")
     # Nobody reads this table: with a file for each round, each read would take longer.
     alice("CREATE TABLE visits (name STRING) USING parquet")
@@ -340,8 +299,7 @@ def report():
     # Some refusals so far were right. Only what is reported from now on is granted.
     earlier = set(shell("libra admin rights missing").splitlines())
     call("admin", "PATCH", "settings", {"rights": "report"})
-    errors = mixed_load(path)
-    assert not errors, errors[:3]
+    mixed_load(path)
     refused("reader", "INSERT INTO salaries VALUES ('bob', 1)")
     missing = set(shell("libra admin rights missing").splitlines()) - earlier
     assert {line.split()[4] for line in missing} == {"SELECT", "MODIFY", "CREATE", "PATH", "CODE"}, missing
@@ -349,19 +307,19 @@ def report():
     shell("\n".join(missing | {it for it in earlier if "SELECT spark_catalog.default.salaries" in it}))
     assert set(shell("libra admin rights missing").splitlines()) <= earlier
     call("admin", "PATCH", "settings", {"rights": "on"})
-    errors = mixed_load(path)
-    assert not errors, errors[:3]
-    print(f"{REPEATS * len(mixed(0))} statements ran with {len(missing)} grants that had been reported", flush=True)
+    mixed_load(path)
     refused("bob", "DROP TABLE salaries")
+    # The next scripts expect that Bob may run no code.
+    admin("REVOKE CODE FROM bob")
 
 
-def reader():
+def a_read_only_token_cannot_write():
     """A token for reading only does nothing else, also while rights are off."""
     call("admin", "PATCH", "settings", {"rights": "off"})
     allowed("reader", "SELECT count(*) FROM hidden", [(0,)])
     refused("reader", "INSERT INTO hidden VALUES (1)")
     refused("reader", "DROP TABLE hidden")
-    USERS["bob"][0]("DROP TABLE hidden")
+    bob("DROP TABLE hidden")
     call("admin", "PATCH", "settings", {"rights": "on"})
 
 
@@ -372,7 +330,6 @@ def has_open_default(user):
 
 def bob_does_not_change_the_answers_of_others():
     """Each user has their own session `default`, because the cluster was created with a login."""
-    admin, bob = USERS["admin"][0], USERS["bob"][0]
     admin("CREATE TABLE mydata USING parquet AS SELECT 'true' AS value")
     question = "SELECT value, current_schema(), current_timezone() = 'Asia/Tokyo' FROM mydata"
     for sql in ("CREATE TEMP VIEW mydata AS SELECT 'made up' AS value", "SET TIME ZONE 'Asia/Tokyo'"):
@@ -387,58 +344,43 @@ def bob_does_not_change_the_answers_of_others():
     for value in ("shared", "per-user"):
         shell(f"libra admin server-groups set default --sharing {value}")
         # If the setting came back before Bob's own session is closed, he would find its state again.
-        deadline = time.monotonic() + RECORDED_WITHIN
-        while has_open_default("bob"):
-            assert time.monotonic() < deadline, "Bob's session is not closed"
-            time.sleep(0.1)
+        wait_until("Bob's session is closed", lambda: not has_open_default("bob"))
         findings = shell("libra admin doctor || true")
         assert ("the sharing level is shared" in findings) == (value == "shared"), findings
-        try:
-            rows = bob("SELECT * FROM mydata")
-        except RuntimeError as error:
-            assert "the sharing level was changed" in str(error), error
-        else:
-            raise AssertionError(f"Bob was not told that his view is gone: {rows}")
+        fails(lambda: bob("SELECT * FROM mydata"), "the sharing level was changed")
         assert bob("SELECT current_schema()") == [("default",)]
         bob("CREATE OR REPLACE TEMP VIEW mydata AS SELECT 'made up'")
     call("bob", "DELETE", "sessions/default")
     # The administrator's session has ended too, so this statement may be refused.
-    first = call("admin", "POST", "sessions/default/statements?wait=40", {"code": "SELECT 1"})
+    first = api("admin").run("SELECT 1")
     assert first["state"] == "succeeded" or "the sharing level was changed" in first["error"]["message"], first
     admin("DROP TABLE mydata")
     admin("REVOKE SELECT ON SCHEMA elsewhere FROM bob")
 
 
 def only_a_reader_may_refresh_a_table():
-    admin, bob = USERS["admin"][0], session("bob")
+    spark = session("bob")
     admin("CREATE TABLE refreshed USING parquet AS SELECT 1 AS id")
     admin("GRANT SELECT ON refreshed TO bob")
-    bob.catalog.refreshTable("refreshed")
+    spark.catalog.refreshTable("refreshed")
     admin("REVOKE SELECT ON refreshed FROM bob")
-    fails(lambda: bob.catalog.refreshTable("refreshed"), DENIED)
+    fails(lambda: spark.catalog.refreshTable("refreshed"), DENIED)
 
 
-def main():
-    bob_does_not_change_the_answers_of_others()
-    # dbt takes long to start.
-    parts = [grants, lists, *([dbt] if REPEATS > 5 else []), views, revokes, search]
-    parts += [
-        a_revoke_that_takes_nothing_away_is_an_error,
-        own_cannot_be_revoked_from_a_creator,
-        names_of_groups_and_unknown_names,
-        who_replaces_a_table_does_not_change_its_owner,
-        a_refusal_names_the_grant_and_is_collected,
-        only_a_reader_may_refresh_a_table,
-    ]
-    for part in (*parts, report, reader):
-        part()
-        print(f"{part.__name__} done", flush=True)
-
-
-try:
-    main()
-except BaseException:
-    traceback.print_exc()
-    # Threads of the clients would keep this process alive.
-    os._exit(1)
-os._exit(0)
+run_cases([
+    bob_does_not_change_the_answers_of_others,
+    grants_and_revocations_hold_on_each_port,
+    listings_follow_the_grants,
+    dbt_manages_grants,
+    a_view_hides_columns_and_rows,
+    a_revocation_holds_at_once_under_load,
+    the_history_names_the_readers_of_a_table,
+    a_revoke_that_takes_nothing_away_is_an_error,
+    own_cannot_be_revoked_from_a_creator,
+    names_of_groups_and_unknown_names,
+    who_replaces_a_table_does_not_change_its_owner,
+    a_refusal_names_the_grant_and_is_collected,
+    only_a_reader_may_refresh_a_table,
+    reported_rights_are_sufficient,
+    a_read_only_token_cannot_write,
+])

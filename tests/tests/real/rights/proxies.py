@@ -1,10 +1,7 @@
 """The proxy `hue` and an administrator name their user through PySpark, ADBC and MCP."""
 
-from urllib.error import HTTPError
-
 from adbc_driver_flightsql import dbapi
-from pyspark.sql import SparkSession
-from libra_kit import fails
+from libra_kit import fails, spark_session
 from libra_kit.users import FLIGHT, TOKENS, add_user, remote, tool
 
 WHO = "SELECT current_user()"
@@ -13,7 +10,7 @@ WHO = "SELECT current_user()"
 def over_connect(account, headers):
     """PySpark sends the parameters of its URL as headers, except `user_id`."""
     parameters = "".join(f";{name}={value}" for name, value in ({"user_id": "token"} | headers).items())
-    return SparkSession.builder.remote(remote(account) + parameters).create().sql(WHO).first()[0]
+    return spark_session(remote(account) + parameters).sql(WHO).first()[0]
 
 
 def over_flight(account, headers, name="token"):
@@ -25,10 +22,7 @@ def over_flight(account, headers, name="token"):
 
 
 def over_mcp(account, headers):
-    try:
-        return tool(account, "query", headers, sql=WHO).split()[-1]
-    except HTTPError as error:
-        raise RuntimeError(error.read().decode()) from error
+    return tool(account, "query", headers, sql=WHO).split()[-1]
 
 
 def a_named_user_is_obeyed_or_refused(user_of):

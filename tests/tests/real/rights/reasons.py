@@ -1,4 +1,4 @@
-"""SQL, REST and the console give the same reasons for a right, and Spark enforces just these. See `users.py`."""
+"""SQL, REST and the console give the same reasons for a right, and Spark enforces just these."""
 
 import html
 import os
@@ -6,26 +6,20 @@ import random
 import re
 import sys
 import urllib.parse
-import urllib.request
-from pathlib import Path
 
-from pyspark.sql import SparkSession
 from pyspark.sql.functions import udf
 
-sys.path.append(str(Path(__file__).parents[1] / "lake"))
-from common import admin, alice, equal, eventually, run_cases  # noqa: E402
-from libra_kit import DENIED, fails
-from libra_kit.users import PORTS, REST, TOKENS, add_user, call, rest, session, shell
+from libra_kit import DENIED, equal, eventually, fails, long_only, request, run_cases, seed, spark_session
+from libra_kit.users import PORTS, REST, add_user, api, call, rest, session, shell
 
 TABLE = "spark_catalog.hr.salaries"
 ROUNDS = 40
-bob = rest("bob")
+admin, alice, bob = rest("admin"), rest("alice"), rest("bob")
 
 
 def page(user, path, form=None):
-    headers = {"Authorization": f"Bearer {TOKENS[user]}", "Accept": "text/html"}
     data = form and urllib.parse.urlencode(form).encode()
-    with urllib.request.urlopen(urllib.request.Request(REST + path, data, headers), timeout=60) as response:
+    with request("POST" if form else "GET", REST + path, data, api(user, {"Accept": "text/html"}).headers) as response:
         return response.read().decode()
 
 
@@ -55,8 +49,9 @@ def compare(user, name):
     return {it["kind"] for it in answer["reasons"]} or {"none"}
 
 
+@long_only
 def the_reasons_agree_with_what_spark_allows():
-    draw, kinds = random.Random(66), compare("admin", "admins")
+    draw, kinds = random.Random(seed()), compare("admin", "admins")
     objects = [TABLE, "spark_catalog.hr", "spark_catalog", "spark_catalog.hr.salaries_2", "spark_catalog.h"]
     names = ["user:bob", "group:analysts", "group:payroll", "everyone", "user:alice"]
     for number in range(ROUNDS):
@@ -123,17 +118,17 @@ def other_words_for_rights():
 
 def one_click_grants_what_a_statement_lacked():
     sql = f"CREATE TABLE hr.copy USING parquet AS SELECT * FROM {TABLE}"
-    path = "/statements/" + call("bob", "POST", "sessions/default/statements?wait=40", {"code": sql})["jobId"]
+    path = "/statements/" + api("bob").run(sql)["jobId"]
     assert "<form" not in section(page("bob", path), "missing")
     form = re.findall('name="(.*?)" value="(.*?)"', section(page("admin", path), "missing"))
     equal([value for name, value in form if name == "right"], ["CREATE", "SELECT"])
     fails(lambda: page("bob", "/rights", form), "403")
     assert "granted now" in page("admin", "/rights", form)
     bob(sql)
-    eventually(lambda: ">bob<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the writer", 40)
+    eventually(lambda: ">bob<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the writer")
     # The cluster is quiet now, and this statement is much shorter than the time between two looks at Spark.
     admin("DESCRIBE hr.copy")
-    eventually(lambda: ">admins<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the reader", 40)
+    eventually(lambda: ">admins<" in section(page("admin", "/table?name=hr.copy"), "used"), True, "the reader")
 
 
 def a_plan_shows_conditions_but_no_values_of_others():
@@ -142,19 +137,20 @@ def a_plan_shows_conditions_but_no_values_of_others():
     admin("GRANT SELECT ON hr.shown TO bob")
     bob("DECLARE pin INT DEFAULT 4711")
     sql = "SELECT /*+ MERGE(s) */ * FROM hr.shown s LEFT JOIN range(30) ON id = amount WHERE amount > 15 AND amount < pin"
-    job = call("bob", "POST", "sessions/default/statements?wait=40", {"code": sql})["jobId"]
+    job = api("bob").run(sql)["jobId"]
     eventually(lambda: "sort-merge join (left outer)" in page("bob", f"/statements/{job}/profile"), True, "the join")
     details = str(call("bob", "GET", f"statements/{job}/profile")["plan"])
     assert all(it in details for it in ("(amount > 15)", "(amount < …)", "(name = …)")), details
 
 
+@long_only
 def code_in_spark_does_not_inherit_the_token():
-    """`mod.rs` has put the token into the environment of the server, whose address is the last argument."""
+    """`mod.rs` has put the token into the environment of the server, whose address follows the tokens."""
     spark = session("admin")
     names = udf(lambda: " ".join(os.environ))
     inherited = spark.range(1).select(names()).first()[0]
     assert "SPARK_HOME" in inherited and "AUTHENTICATE_TOKEN" not in inherited, inherited
-    fails(lambda: SparkSession.builder.remote(sys.argv[5]).create().version, "UNAUTHENTICATED")
+    fails(lambda: spark_session(sys.argv[5]).version, "UNAUTHENTICATED")
 
 
 def a_micro_batch_needs_only_the_rights_of_its_stream():
@@ -166,7 +162,7 @@ def a_micro_batch_needs_only_the_rights_of_its_stream():
 
 admin("CREATE SCHEMA hr")
 admin(f"CREATE TABLE {TABLE} (name STRING, amount INT) USING parquet")
-CASES = [
+run_cases([
     # PySpark makes a function with the first session of the process.
     code_in_spark_does_not_inherit_the_token,
     a_micro_batch_needs_only_the_rights_of_its_stream,
@@ -175,5 +171,4 @@ CASES = [
     other_words_for_rights,
     one_click_grants_what_a_statement_lacked,
     a_plan_shows_conditions_but_no_values_of_others,
-]
-run_cases((case,) for case in CASES)
+])

@@ -1,7 +1,6 @@
-"""The level `server-per-user`, with at most two servers. See `users.py` for the arguments."""
+"""The level `server-per-user`, with at most two servers."""
 
-from pyspark.sql import SparkSession
-from libra_kit import fails
+from libra_kit import fails, spark_session
 from libra_kit.users import call, remote, rest
 
 app_ids = set()
@@ -9,7 +8,7 @@ for user in ("alice", "bob"):
     [(_, app_id)] = rest(user)("SET spark.app.id")
     assert call(user, "GET", "sessions/default/server")["appId"] == app_id
     # Bob asks for Alice's server, and gets his own.
-    spark = SparkSession.builder.remote(f"{remote(user)};x-libra-session=default%40alice").create()
+    spark = spark_session(f"{remote(user)};x-libra-session=default%40alice")
     assert spark.conf.get("spark.app.id") == app_id
     spark.stop()
     app_ids.add(app_id)

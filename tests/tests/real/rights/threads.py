@@ -1,19 +1,15 @@
 """Two users take turns with all work that Spark plans or runs on other threads.
 
 Alice works in the pool `etl`, Bob in `reports`. Each owns a schema of the same name, and may not read the other's.
-See `users.py` for the arguments. The last one is `turns`, or `killed` for the checks after Spark was killed.
+The last argument `killed` selects the checks after Spark was killed.
 """
 
 import json
-import logging
 import os
 import subprocess
 import sys
 import tempfile
-import time
-import traceback
 import urllib.parse
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import cache
@@ -22,16 +18,15 @@ from pathlib import Path
 from pyspark.ml.feature import StandardScaler, VectorAssembler
 from pyspark.pipelines.spark_connect_graph_element_registry import SparkConnectGraphElementRegistry
 from pyspark.pipelines.spark_connect_pipeline import create_dataflow_graph, start_run
-from pyspark.sql import SparkSession
-from libra_kit import DENIED, fails
-from libra_kit.users import call, remote, rest, shell
+from libra_kit import DENIED, fails, fetch_json, has_ended, long_only, run_cases, spark_session, wait_until
+from libra_kit.users import api, call, remote, rest, shell
 
-logging.disable()
 POOLS = {"alice": "etl", "bob": "reports"}
 OTHER = {"alice": "bob", "bob": "alice"}
 FILES = Path(tempfile.mkdtemp())
 ENDLESS = "SELECT max(hash(id)) AS n FROM range(0, 100000000000000, 1, 1)"
 admin, SQL = rest("admin"), {user: rest(user) for user in POOLS}
+current = api("admin").current
 
 
 def url(user):
@@ -40,17 +35,9 @@ def url(user):
 
 @cache
 def spark(user):
-    session = SparkSession.builder.remote(url(user)).create()
+    session = spark_session(url(user))
     session.conf.set("spark.sql.shuffle.partitions", 2)
     return session
-
-
-def until(what, condition, seconds=120):
-    deadline = time.monotonic() + seconds
-    while not (found := condition()):
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.2)
-    return found
 
 
 @cache
@@ -60,8 +47,7 @@ def spark_api():
 
 
 def ask_spark(path):
-    with urllib.request.urlopen(f"{spark_api()}/{path}", timeout=60) as response:
-        return json.load(response)
+    return fetch_json("GET", f"{spark_api()}/{path}")
 
 
 def running_pools():
@@ -74,7 +60,7 @@ def in_pool_of(user):
     first = max((stage["stageId"] for stage in ask_spark("stages")), default=-1) + 1
     yield
     stages = lambda: [it for it in ask_spark("stages") if it["stageId"] >= first and it["status"] != "SKIPPED"]
-    until("the stages to end", lambda: stages() and all(it["status"] in ("COMPLETE", "FAILED") for it in stages()))
+    wait_until("the stages to end", lambda: stages() and all(it["status"] in ("COMPLETE", "FAILED") for it in stages()))
     pools = {stage["schedulingPool"] for stage in stages()}
     assert pools == {POOLS[user]}, f"{user}: {pools}"
 
@@ -82,17 +68,13 @@ def in_pool_of(user):
 def statement(user, text):
     """The user's newest statement with this text."""
     listed = lambda: call("admin", "GET", f"statements?user={user}&limit=1000")["statements"]
-    found = until(text, lambda: [it for it in listed() if text in it["code"]])
+    found = wait_until(text, lambda: [it for it in listed() if text in it["code"]])
     return max(found, key=lambda it: int(it["jobId"].removeprefix("job-")))
 
 
-def again(statement):
-    return call("admin", "GET", f"statements/{statement['jobId']}")
-
-
 def ended(statement, seconds=120):
-    until(f"the end of {statement['code']}", lambda: again(statement)["state"] not in ("queued", "running"), seconds)
-    return again(statement)
+    wait_until(f"the end of {statement['code']}", lambda: has_ended(current(statement)), seconds)
+    return current(statement)
 
 
 def cancel(statement):
@@ -100,7 +82,7 @@ def cancel(statement):
     session = urllib.parse.quote(statement["sessionId"], safe="")
     call("admin", "POST", f"sessions/{session}/statements/{statement['jobId']}/cancel")
     result = ended(statement)
-    until("Spark to stop the tasks", lambda: POOLS[statement["user"]] not in running_pools())
+    wait_until("Spark to stop the tasks", lambda: POOLS[statement["user"]] not in running_pools())
     return result
 
 
@@ -112,10 +94,11 @@ def expect_record(user, text, reads, writes):
     RECORDED.append((user, statement(user, text), reads, writes))
 
 
+@long_only
 def history():
     for user, found, reads, writes in RECORDED:
-        until(f"the usage of {found['code']}", lambda: again(found).get("usage") and again(found).get("reads"))
-        found = again(found)
+        wait_until(f"the usage of {found['code']}", lambda: current(found).get("usage") and current(found).get("reads"))
+        found = current(found)
         assert found["pool"] == POOLS[user] and found["usage"]["tasks"] > 0, found
         for field, tables in (("reads", reads), ("writes", writes)):
             assert set(found.get(field, [])) == {f"spark_catalog.{user}.{it}" for it in tables}, found
@@ -156,6 +139,7 @@ def in_python():
 """
 
 
+@long_only
 def pipelines():
     # Spark keeps the threads of flows for a minute. The third run empties the tables of the first.
     for user, command in (("alice", "run"), ("bob", "run"), ("alice", "run --full-refresh-all")):
@@ -181,6 +165,7 @@ def run_in_session(sql, storage=FILES / "bob" / "hostile"):
         raise RuntimeError(f"{error} {events}") from error
 
 
+@long_only
 def hostile_pipelines():
     """Each is refused before it has emptied Bob's `mv`, or has changed anything of Alice."""
     own = "CREATE MATERIALIZED VIEW mv AS SELECT id, current_user() AS who FROM src;"
@@ -203,6 +188,7 @@ def hostile_pipelines():
         assert SQL[user](f"SELECT who FROM {user}.mv UNION ALL SELECT who FROM {user}.seen") == [(user,)] * 6
 
 
+@long_only
 def reported_pipeline():
     """A trial in the mode `report` names the grants that the pipeline will need."""
     flow, storage = "CREATE MATERIALIZED VIEW bob.trial AS SELECT * FROM bob.prices", FILES / "trial"
@@ -214,17 +200,18 @@ def reported_pipeline():
     finally:
         call("admin", "PATCH", "settings", {"rights": "on"})
     missing = lambda: {it for it in shell("libra admin rights missing").splitlines() if it.endswith("--to alice")} - earlier
-    until("the report", lambda: {line.split()[4] for line in missing()} == {"SELECT", "CREATE", "PATH"})
+    wait_until("the report", lambda: {line.split()[4] for line in missing()} == {"SELECT", "CREATE", "PATH"})
     shell("\n".join(missing()))
     pipeline("alice", "trial", flow, storage=storage)
 
 
+@long_only
 def cancelled_pipelines():
     """Bob's pipeline runs beside Alice's, on a server that has run others. Hers is cancelled."""
     flows = f"CREATE MATERIALIZED VIEW endless AS {ENDLESS}; CREATE MATERIALIZED VIEW later AS SELECT * FROM endless"
     with ThreadPoolExecutor() as threads:
         run = threads.submit(pipeline, "alice", "endless", flows)
-        until("Alice's flow", lambda: "etl" in running_pools() or run.done() and run.result())
+        wait_until("Alice's flow", lambda: "etl" in running_pools() or run.done() and run.result())
         try:
             pipeline("bob", "daily", FLOWS)
         finally:
@@ -234,7 +221,7 @@ def cancelled_pipelines():
         assert result["error"]["errorClass"] == "LIBRA_OUTCOME_UNKNOWN", result
         assert run.exception()
     names = lambda: [thread["threadName"] for thread in ask_spark("executors/driver/threads")]
-    until("the run's threads to end", lambda: not [it for it in names() if it.startswith(("Topological", "FlowExec"))])
+    wait_until("the run's threads to end", lambda: not [it for it in names() if it.startswith(("Topological", "FlowExec"))])
     assert "etl" not in running_pools()
 
 
@@ -247,6 +234,7 @@ def source(user, table="src", **options):
     return spark(user).readStream.options(**options).table(f"{user}.{table}")
 
 
+@long_only
 def streams():
     for user in POOLS:
         with in_pool_of(user):
@@ -292,6 +280,7 @@ def streams_of_a_reader():
     assert SQL["bob"]("SELECT id FROM bob.followed") == [(1,)]
 
 
+@long_only
 def batch_functions():
     admin("GRANT CODE TO everyone")
     for user in POOLS:
@@ -312,7 +301,7 @@ def batch_functions():
 
     compute = lambda batch, number, sql=ENDLESS: batch.sparkSession.sql(sql).collect()
     start("bob", "endless", source("bob")).foreachBatch(compute).start()
-    until("the function's query", lambda: "reports" in running_pools())
+    wait_until("the function's query", lambda: "reports" in running_pools())
     assert cancel(statement("bob", "`endless`"))["state"] == "cancelled"
 
 
@@ -323,6 +312,7 @@ def fit(user, rows):
     return StandardScaler(inputCol="features", outputCol="scaled").fit(vectors)
 
 
+@long_only
 def models():
     admin("GRANT CODE TO everyone")
     for user in POOLS:
@@ -333,7 +323,7 @@ def models():
         fails(lambda: fit(user, spark(user).table(f"{OTHER[user]}.src")), "may not read")
     with ThreadPoolExecutor() as threads:
         run = threads.submit(fit, "bob", spark("bob").sql(ENDLESS).toDF("id"))
-        until("the fit", lambda: "reports" in running_pools() or run.done() and run.result())
+        wait_until("the fit", lambda: "reports" in running_pools() or run.done() and run.result())
         result = cancel(statement("bob", "MlCommand Fit"))
         assert (result["state"], result["written"]) == ("cancelled", "no"), result
 
@@ -354,10 +344,11 @@ def broadcasts_and_subqueries():
     ):
         with ThreadPoolExecutor() as threads:
             run = threads.submit(spark(user).sql(sql).collect)
-            until(sql, lambda: POOLS[user] in running_pools() or run.done() and run.result())
+            wait_until(sql, lambda: POOLS[user] in running_pools() or run.done() and run.result())
             assert cancel(statement(user, sql))["state"] == "cancelled"
 
 
+@long_only
 def stream_that_stays():
     start("alice", "forever", source("alice"), once=False).format("noop").start().processAllAvailable()
     stream = statement("alice", "`forever`")
@@ -372,8 +363,7 @@ def turns():
         admin(f"ALTER SCHEMA {user} OWNER TO {user}")
         admin(f"GRANT PATH ON '{FILES}/{user}' TO {user}")
         SQL[user](f"CREATE TABLE {user}.src USING parquet AS SELECT CAST(id AS INT) AS id FROM range(0, 3, 1, 1)")
-    failed = []
-    for check in (
+    yield from (
         pipelines,
         hostile_pipelines,
         cancelled_pipelines,
@@ -385,23 +375,13 @@ def turns():
         models,
         history,
         stream_that_stays,
-    ):
-        began = time.monotonic()
-        try:
-            check()
-        except Exception:
-            traceback.print_exc()
-            failed.append(check.__name__)
-        print(f"{check.__name__}: {time.monotonic() - began:.0f} s", flush=True)
-    assert not failed, failed
+    )
 
 
-def killed():
+def the_stream_of_a_killed_server_has_an_unknown_outcome():
     result = ended(statement("alice", "`forever`"), seconds=40)
     assert result["error"]["errorClass"] == "LIBRA_OUTCOME_UNKNOWN", result
 
 
-{"turns": turns, "killed": killed}[sys.argv[5]]()
-# A regular exit would close the sessions, and stop the last stream.
-sys.stdout.flush()
-os._exit(0)
+# This exit closes no session, so the last stream goes on.
+run_cases([the_stream_of_a_killed_server_has_an_unknown_outcome] if sys.argv[-1] == "killed" else turns())

@@ -6,19 +6,20 @@ JDBC drivers of Hive 2 and 4; and the seconds that each statement is first queue
 Clients send statements of their own when they connect. So each first runs `GATE`, which ends only after the pool is paused.
 """
 
-import json
 import os
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 from pathlib import Path
+
+from libra_kit import JdbcShell, Rest
 
 REST, CONNECT, FLIGHT, THRIFT, LIVY, HIVE_2, HIVE_4 = sys.argv[1:8]
 SILENCE_SECONDS = int(sys.argv[8])
 # The clients need two minutes of processor time to start, and other tests run beside them.
 TIME_LIMIT_SECONDS = 900
+api = Rest(REST)
 HERE = Path(__file__).resolve().parent
 LIBRA = os.environ["LIBRA_TEST_BIN"]
 SPARK_JARS = Path(HIVE_2).parent
@@ -36,7 +37,7 @@ def python(client, address, environment="LIBRA_TEST_CLIENTS", packages=""):
 
 
 def jdbc(class_path, url):
-    return lambda statements: ([*JAVA, class_path, HERE.parent / "lost_server/JdbcShell.java", url], "\n".join(statements))
+    return lambda statements: ([*JAVA, class_path, JdbcShell.PROGRAM, url], "\n".join(statements))
 
 
 def beeline(statements):
@@ -86,15 +87,8 @@ WRITERS = {
 }
 
 
-def call(path, body=None):
-    request = urllib.request.Request(f"{REST}/api/v1/{path}", body and json.dumps(body).encode(), {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request) as response:
-        return json.load(response)
-
-
 def run(sql):
-    printed = subprocess.check_output([LIBRA, "sql", "--url", REST, "--pool", "interactive", "--format", "json", "-e", sql])
-    return json.loads(printed)["rows"]
+    return api.sql(sql, pool="interactive")
 
 
 class Client:
@@ -138,7 +132,7 @@ def wait_until(what, clients, condition):
 
 
 def all_have(state, text):
-    return lambda waiting: len(call(f"statements?state={state}&text={text}")["statements"]) >= len(waiting)
+    return lambda waiting: len(api.call("GET", f"statements?state={state}&text={text}")["statements"]) >= len(waiting)
 
 
 def main(folder):
@@ -151,7 +145,7 @@ def main(folder):
     time.sleep(SILENCE_SECONDS)
     subprocess.check_call([LIBRA, "admin", "pools", "resume", "default"])
     wait_until("all clients have ended", clients, lambda waiting: not waiting)
-    statements, inserted = call("statements?text=awake")["statements"], run("TABLE answers")
+    statements, inserted = api.call("GET", "statements?text=awake")["statements"], run("TABLE answers")
     problems = [problem for it in clients if (problem := it.problem(statements, inserted))]
     assert not problems, "\n".join(problems)
 

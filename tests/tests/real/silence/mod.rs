@@ -1,6 +1,6 @@
 //! No client gives up on a statement that sends nothing for minutes.
 //!
-//! Needs all clients that `tests/run slow` installs.
+//! Needs all clients that `tests/run all` installs.
 
 use anyhow::Result;
 use libra_tests::harness::{HiveDriver, Libra, SparkServer, run_users};

@@ -1,6 +1,6 @@
 """Each client runs the same script on Libra and on Spark's Thrift Server. On Libra, Alice logs in with her password in LDAP.
 
-The arguments after those of `users.py`: the two ports, and the class paths of the JDBC drivers of Hive 2 and 4.
+The arguments after those of `libra_kit.users`: the two ports, and the class paths of the JDBC drivers of Hive 2 and 4.
 """
 
 import json
@@ -14,12 +14,11 @@ from functools import cache, partial
 from pathlib import Path
 
 from impala import dbapi
+from libra_kit.users import call, rest
 from pyhive import hive
 from TCLIService import ttypes
 
 HERE = Path(__file__).parent
-from libra_kit.users import call, rest
-
 LIBRA, PEER = map(int, sys.argv[5:7])
 HIVE_2, HIVE_4 = sys.argv[7:9]
 SCRIPT = HERE / "script.sql"

@@ -7,7 +7,7 @@ use libra_tests::harness::{
 };
 use libra_tests::scenarios;
 
-use crate::rights::{ADMIN_TOKEN, with_logins};
+use crate::rights::{ADMIN_TOKEN, launching_node, with_logins};
 
 #[tokio::test]
 async fn real_two_users_work_over_all_transports() -> Result<()> {
@@ -74,13 +74,10 @@ async fn long_real_clients_get_the_same_as_from_sparks_thrift_server() -> Result
 
 #[tokio::test]
 async fn long_real_the_sessions_of_a_user_share_a_server() -> Result<()> {
-    let node = with_logins(Libra::on("sc://127.0.0.1:1"))
+    let node = with_logins(launching_node()?)
         .set("libra.session.mode", "ISOLATED")
         .set("libra.session.max-sessions", 4)
         .set("libra.session.timeout-minutes", 1.5)
-        .set("spark.launch.master", "local[2]")
-        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
-        .env("SPARK_LOCAL_IP", "127.0.0.1")
         .start()
         .await?;
     let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;

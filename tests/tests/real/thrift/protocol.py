@@ -1,10 +1,9 @@
-"""PyHive and impyla on Libra's Thrift port. The arguments after those of `users.py`: the port, and the file of the CA."""
+"""PyHive and impyla on Libra's Thrift port. The arguments after those of `libra_kit.users`: the port, and the file of the CA."""
 
 import base64
 import re
 import ssl
 import sys
-import time
 import uuid
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
@@ -17,6 +16,7 @@ from pyhive import hive
 from TCLIService import ttypes
 from thrift.transport.THttpClient import THttpClient
 
+from libra_kit import eventually, fails
 from libra_kit.users import TOKENS, add_user, call, shell
 
 PORT, CA = int(sys.argv[5]), sys.argv[6]
@@ -39,15 +39,6 @@ def http(user, scheme="http", query="", headers=None, **options):
 def rows(cursor, sql):
     cursor.execute(sql)
     return cursor.fetchall()
-
-
-def fails(words, action, *arguments, **options):
-    try:
-        outcome = action(*arguments, **options)
-    except Exception as error:
-        assert words in str(error), error
-    else:
-        raise AssertionError(f"no error with {words}: {outcome}")
 
 
 def statement_of(cursor):
@@ -74,8 +65,8 @@ def each_transport_knows_its_user(user):
 
 
 def a_wrong_login_is_refused():
-    fails("token", binary, "mallory")
-    fails("28000", hive.connect, "127.0.0.1", PORT, auth="NOSASL")
+    fails(lambda: binary("mallory"), "token")
+    fails(lambda: hive.connect("127.0.0.1", PORT, auth="NOSASL"), "28000")
 
 
 def settings_name_the_pool_and_the_tags():
@@ -85,12 +76,12 @@ def settings_name_the_pool_and_the_tags():
     statement = statement_of(cursor)
     assert [statement[it] for it in ("pool", "tags", "source")] == ["low-priority", ["a", "b"], "thrift"], statement
     cursor.execute("SET libra.pool = none")
-    fails("none", rows, cursor, "SELECT 1")
+    fails(lambda: rows(cursor, "SELECT 1"), "none")
     cursor.execute("/* a tool's comment */ SET libra.pool = high-priority")
     rows(cursor, "SELECT 1")
     assert "in the pool high-priority: succeeded" in str(cursor.fetch_logs())
-    fails("none", binary, "alice", configuration={"libra.pool": "none"})
-    fails("SCHEMA_NOT_FOUND", binary, "alice", configuration={"use:database": "none"})
+    fails(lambda: binary("alice", configuration={"libra.pool": "none"}), "none")
+    fails(lambda: binary("alice", configuration={"use:database": "none"}), "SCHEMA_NOT_FOUND")
 
 
 def each_way_to_name_a_user_counts():
@@ -102,21 +93,21 @@ def each_way_to_name_a_user_counts():
         for cursor in cursors:
             assert rows(cursor, "SELECT current_user()") == [("bob",)]
             assert statement_of(cursor)["proxy"] == name
-        fails("when the session opens", cursors[0].execute, "SET hive.server2.proxy.user=alice")
-        fails("two users", http, account, query="?doAs=bob", configuration={keys[0]: "alice"})
-        fails(keys[0], binary, account, configuration={keys[0]: ""})
-        fails("proxyUser", http, account, query="?proxyUser=bob")
-        fails("x-forwarded-user", http, account, headers={"X-Forwarded-User": "bob"})
-        fails("names another user", binary, account, "bob")
-        fails("`username` names another user", http, account, username="bob")
-        fails("DOAS", binary, account, configuration={"set:hiveconf:DOAS": "bob"})
-        fails("two users", binary, account, configuration={keys[0]: "bob", keys[1]: "alice"})
-        fails("names too", http, account, query="?doAs=bob&do%41s=alice")
-        fails("when the session opens", with_overlay, cursors[0], "SELECT 1", {keys[1]: "alice"})
+        fails(lambda: cursors[0].execute("SET hive.server2.proxy.user=alice"), "when the session opens")
+        fails(lambda: http(account, query="?doAs=bob", configuration={keys[0]: "alice"}), "two users")
+        fails(lambda: binary(account, configuration={keys[0]: ""}), keys[0])
+        fails(lambda: http(account, query="?proxyUser=bob"), "proxyUser")
+        fails(lambda: http(account, headers={"X-Forwarded-User": "bob"}), "x-forwarded-user")
+        fails(lambda: binary(account, "bob"), "names another user")
+        fails(lambda: http(account, username="bob"), "`username` names another user")
+        fails(lambda: binary(account, configuration={"set:hiveconf:DOAS": "bob"}), "DOAS")
+        fails(lambda: binary(account, configuration={keys[0]: "bob", keys[1]: "alice"}), "two users")
+        fails(lambda: http(account, query="?doAs=bob&do%41s=alice"), "names too")
+        fails(lambda: with_overlay(cursors[0], "SELECT 1", {keys[1]: "alice"}), "when the session opens")
     assert rows(binary("alice", "bob"), "SELECT current_user()") == [("alice",)]
-    fails("administrator", binary, "hue", configuration={keys[0]: "admins"})
-    fails("forbidden", binary, "alice", configuration={keys[0]: "bob"})
-    fails("forbidden", http, "alice", query="?doAs=bob")
+    fails(lambda: binary("hue", configuration={keys[0]: "admins"}), "administrator")
+    fails(lambda: binary("alice", configuration={keys[0]: "bob"}), "forbidden")
+    fails(lambda: http("alice", query="?doAs=bob"), "forbidden")
 
 
 def with_overlay(cursor, sql, overlay):
@@ -139,20 +130,20 @@ def settings_of_other_gateways_count():
         statement = statement_of(cursor)
         assert (statement["pool"], statement["description"]) == (pool, "every night"), statement
     cursor.execute("SET spark.sql.thriftServer.queryTimeout=2")
-    fails("LIBRA_TIMEOUT", cursor.execute, SLOW)
+    fails(lambda: cursor.execute(SLOW), "LIBRA_TIMEOUT")
 
 
 def a_setting_that_libra_cannot_obey_is_refused():
     key, cursor = "kyuubi.operation.plan.only.mode", binary("bob")
     for name in key, "kyuubi.of.next.year":
-        fails(name, binary, "bob", configuration={f"set:hiveconf:{name}": "analyze"})
-        fails(name, with_overlay, cursor, "SELECT 1", {name: "analyze"})
-        fails(name, cursor.execute, f"-- a comment\nSET {name}=analyze")
-    fails("partitionOverwriteMode", with_overlay, cursor, "SELECT 1", {"spark.sql.sources.partitionOverwriteMode": "dynamic"})
+        fails(lambda: binary("bob", configuration={f"set:hiveconf:{name}": "analyze"}), name)
+        fails(lambda: with_overlay(cursor, "SELECT 1", {name: "analyze"}), name)
+        fails(lambda: cursor.execute(f"-- a comment\nSET {name}=analyze"), name)
+    fails(lambda: with_overlay(cursor, "SELECT 1", {"spark.sql.sources.partitionOverwriteMode": "dynamic"}), "partitionOverwriteMode")
     # Only Spark sees which key this sets.
     cursor.execute(f"SET name={key}")
     cursor.execute("SET ${name}=analyze")
-    fails("RESET", cursor.execute, "SELECT 1")
+    fails(lambda: cursor.execute("SELECT 1"), "RESET")
     cursor.execute(f"RESET `{key}`")
     assert rows(cursor, "SELECT 1") == [(1,)]
 
@@ -208,9 +199,7 @@ def the_query_of_a_client_that_has_left_is_cancelled():
     cursor = binary("bob")
     cursor.execute(SLOW, async_=True)
     cursor._connection._transport.close()
-    while (state := statement_of(cursor)["state"]) in ("queued", "running"):
-        time.sleep(1)
-    assert state == "cancelled", state
+    eventually(lambda: statement_of(cursor)["state"], "cancelled", "the state", seconds=120)
 
 
 def a_repeated_call_has_one_effect():
@@ -238,7 +227,7 @@ def a_result_beyond_the_limit_is_whole_or_an_error():
         assert rows(cursor, "FROM range(30000)") == [(it,) for it in range(30000)]
         again = ttypes.TFetchResultsReq(cursor._operationHandle, ttypes.TFetchOrientation.FETCH_FIRST, 1)
         assert "only once" in cursor._connection.client.FetchResults(again).status.errorMessage
-        fails("DIVIDE_BY_ZERO", rows, cursor, "SELECT 1 / (29999 - id) FROM range(0, 30000, 1, 3)")
+        fails(lambda: rows(cursor, "SELECT 1 / (29999 - id) FROM range(0, 30000, 1, 3)"), "DIVIDE_BY_ZERO")
 
 
 with ThreadPoolExecutor(3) as threads:

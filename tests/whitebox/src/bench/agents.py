@@ -1,17 +1,15 @@
 """Measures for `libra-bench agents`: `agents.py TPCH_FOLDER`. Prints each duration as a line of JSON."""
 
 import json
-import os
 import random
 import re
 import sys
 import threading
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).parents[3] / "src/scenarios/preemption"))
-from pool_client import active, call, cancel_all, run, until
+from libra_kit import Rest, wait_until
+from libra_kit.pools import api, cancel_all, run
 from short_queries import seconds, short_queries
 
 TPCH = Path(sys.argv[1])
@@ -24,10 +22,8 @@ CALLS += [("tables", {}), ("describe", {"table": "orders"}), ("query", {"sql": "
 
 def tool(agent, name, arguments):
     """Without reuse, so that each query costs Spark's time."""
-    headers = {"Content-Type": "application/json", "x-libra-pool": "agents", "x-libra-user": f"agent-{agent}", "x-libra-reuse": "false"}
-    message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
-    with urllib.request.urlopen(urllib.request.Request(f"{os.environ['REST']}/mcp", json.dumps(message).encode(), headers)) as response:
-        return json.load(response)["result"]["content"][0]["text"]
+    headers = {"x-libra-pool": "agents", "x-libra-user": f"agent-{agent}", "x-libra-reuse": "false"}
+    return Rest(api.url, headers=headers).mcp("tools/call", {"name": name, "arguments": arguments})["content"][0]["text"]
 
 
 def finish(agent, stop):
@@ -45,7 +41,7 @@ def loop(agent, stop):
     return durations[:-1]
 
 
-call("PUT", "pools/agents", POOL)
+api.call("PUT", "pools/agents", POOL)
 for table in TPCH.glob("*.parquet"):
     run(f"CREATE TABLE {table.stem} USING parquet LOCATION '{table}'")
 short_queries("warm-up", 60)
@@ -55,7 +51,7 @@ for _ in range(ROUNDS):
     with ThreadPoolExecutor(AGENTS) as threads:
         agents = threads.map(loop, range(AGENTS), [stop] * AGENTS)
         try:
-            until("the agents wait", lambda: len(active("queued")) >= AGENTS - 5)
+            wait_until("the agents wait", lambda: len(api.statements("queued")) >= AGENTS - 5)
             short_queries("with reserves", SHORT_QUERIES // ROUNDS)
         finally:
             stop.set()

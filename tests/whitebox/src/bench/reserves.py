@@ -7,8 +7,8 @@ from pathlib import Path
 
 from pyspark.sql.types import LongType
 
-sys.path.append(str(Path(__file__).parents[3] / "src/scenarios/preemption"))
-from pool_client import active, cancel_all, run, session, set_pool, until, until_tasks
+from libra_kit import wait_until
+from libra_kit.pools import api, cancel_all, run, session, set_pool, until_tasks
 from short_queries import measure, seconds, short_queries
 
 TPCH = Path(sys.argv[1])
@@ -47,7 +47,7 @@ def under_load(kinds, cores, side, count):
             threads.submit(run_long, *kind, cores)
             if number == 0:
                 until_tasks(cores)
-        until("all long statements are there", lambda: len(active("queued") + active("running")) >= LONG_STATEMENTS)
+        wait_until("all long statements are there", lambda: len(api.statements("queued") + api.statements("running")) >= LONG_STATEMENTS)
         short_queries(side, count)
         spark.interruptAll()
         cancel_all()

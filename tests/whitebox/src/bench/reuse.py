@@ -11,8 +11,7 @@ from pathlib import Path
 
 from pyhive import hive
 
-sys.path.append(str(Path(__file__).parents[3] / "src/scenarios/preemption"))
-from pool_client import call, rows_of, run
+from libra_kit.pools import api, run
 
 TPCH, THRIFT_PORT = Path(sys.argv[1]), int(sys.argv[2])
 VIEWERS, SECONDS_BETWEEN_WRITES = 8, 60
@@ -31,7 +30,7 @@ def on_thrift_server():
 
 
 def on_libra(reuse):
-    return lambda sql: rows_of(call("POST", "sessions/default/statements?wait=40", {"code": sql, "reuse": reuse}))
+    return lambda sql: api.sql(sql, reuse=reuse)
 
 
 SIDES = {"Thrift Server": on_thrift_server, "without reuse": lambda: on_libra(False), "with reuse": lambda: on_libra(True)}

@@ -4,7 +4,7 @@ import itertools
 import json
 import time
 
-from pool_client import run
+from libra_kit.pools import run
 
 SHORT = ["SELECT 1", "SELECT count(*) FROM range(1000)", "SELECT id % 10, count(*) FROM range(1000) GROUP BY 1 ORDER BY 1"]
 
