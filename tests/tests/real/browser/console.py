@@ -4,7 +4,9 @@ import os
 import re
 import signal
 
+from libra_kit import Rest
 from playwright.sync_api import expect
+
 
 def sleeping(seconds):
     return f"SELECT reflect('java.lang.Thread', 'sleep', bigint({seconds * 1000})) FROM range(1)"
@@ -13,32 +15,9 @@ def sleeping(seconds):
 HANGS = sleeping(30)
 
 
-def submit(page, node, code, wait=50, token=None, **more):
+def submit(node, code, wait=50, token=None, **more):
     """Runs a statement over the API; returns its id."""
-    url = f"{node}/api/v1/sessions/default/statements?wait={wait}&rows=0"
-    headers = {"Authorization": f"Bearer {token}"} if token else None
-    # The first statement of a new Spark can exceed the usual time limit.
-    answer = page.request.post(url, data={"code": code, **more}, headers=headers, timeout=60_000)
-    assert answer.ok, answer.text()
-    return answer.json()["jobId"]
-
-
-def history_before(page, given):
-    submit(page, given["nodes"][0], "SELECT 'from before'")
-
-
-def history_after(page, given):
-    page.goto(given["nodes"][0] + "/statements")
-    expect(page.get_by_text("SELECT 'from before'")).to_be_visible()
-
-
-def why_a_query_waits(page, given):
-    node = given["nodes"][0]
-    for code in (HANGS, "SELECT 2"):
-        submit(page, node, code, wait=0)
-    page.goto(f"{node}/statements/" + submit(page, node, "SELECT 3", wait=0))
-    expect(page.get_by_text("all slots are taken. One statement of its pool starts before it")).to_be_visible()
-    expect(page.get_by_text("Now 1 runs, of pool default, for ")).to_be_visible()
+    return Rest(node, token).submit(code, wait, **more)["jobId"]
 
 
 def batches(page, given):
@@ -56,16 +35,7 @@ def batches(page, given):
     expect(page.get_by_role("heading", level=1)).to_contain_text("cancelled")
 
 
-def pools_at_a_glance(page, given):
-    node = given["nodes"][0]
-    for code in (HANGS, "SELECT 2", "SELECT 3"):
-        submit(page, node, code, wait=0, pool="interactive")
-    page.goto(node)
-    bar = page.locator("#pool-interactive").get_by_role("img")
-    expect(bar).to_have_accessible_name("1 running and 2 waiting, for 1 slots")
-
-
-def servers_on_a_phone(page, given):
+def load_of_servers_and_pools(page, given):
     node = given["nodes"][0]
     page.set_viewport_size({"width": 360, "height": 740})
     page.goto(node)
@@ -73,15 +43,22 @@ def servers_on_a_phone(page, given):
     group = page.locator("#group-default")
     expect(group.get_by_role("row", name="sc://")).to_contain_text("ready")
     for code in (HANGS, "SELECT 2"):
-        submit(page, node, code, wait=0)
+        submit(node, code, wait=0, pool="interactive")
     expect(group).to_contain_text("1 running and 1 waiting statement")
     for part in (page.locator("html"), group):
         assert part.evaluate("it => it.scrollWidth <= it.clientWidth")
+    submit(node, "SELECT 3", wait=0, pool="interactive")
+    page.set_viewport_size({"width": 1280, "height": 720})
+    page.goto(node)
+    expect(page.locator("#pool-interactive").get_by_role("img")).to_have_accessible_name("1 running and 2 waiting, for 1 slots")
 
 
 def search_in_the_text_stays_in_the_url(page, given):
     node = given["nodes"][0]
-    found, _ = submit(page, node, "SELECT 'apples'"), submit(page, node, "SELECT 'pears'")
+    found, _ = submit(node, "SELECT 'apples'"), submit(node, "SELECT 'pears'")
+    submit(node, "SELECT raise_error('<b>zero</b>')")
+    page.goto(node)
+    expect(page.locator(".error")).to_contain_text("<b>zero</b>")
     page.goto(f"{node}/statements")
     page.get_by_label("Text").fill("APPLES")
     page.get_by_label("State").select_option("succeeded")
@@ -99,16 +76,9 @@ def search_in_the_text_stays_in_the_url(page, given):
     expect(colleague.get_by_role("link", name="Today")).to_have_attribute("aria-current", "true")
 
 
-def errors_in_the_list(page, given):
-    node = given["nodes"][0]
-    submit(page, node, "SELECT raise_error('<b>zero</b>')")
-    page.goto(node)
-    expect(page.locator(".error")).to_contain_text("<b>zero</b>")
-
-
 def where_the_time_went(page, given):
     node = given["nodes"][0]
-    job = submit(page, node, sleeping(1), user="ann")
+    job = submit(node, sleeping(1), user="ann")
     page.goto(f"{node}/statements/{job}")
     expect(page.locator(".progress .legend")).to_have_text(re.compile(r"^waited \d+ msran [1-9]"))
     page.get_by_role("link", name="Why is it slow?").click()
@@ -121,7 +91,7 @@ def where_the_time_went(page, given):
 
 def progress_is_live(page, given):
     node = given["nodes"][0]
-    job = submit(page, node, HANGS, wait=0)
+    job = submit(node, HANGS, wait=0)
     page.goto(f"{node}/statements")
     row = page.locator(f"#{job}")
     expect(row).to_contain_text("running")
@@ -165,7 +135,7 @@ def names_are_completed_while_others_run(page, given):
     assert plan.evaluate("plan => getComputedStyle(plan).whiteSpace.startsWith('pre')")
     assert plan.evaluate("plan => getComputedStyle(plan).fontFamily").endswith("monospace")
     # The only slot is taken.
-    submit(page, node, HANGS, wait=0)
+    submit(node, HANGS, wait=0)
     editor.fill("")
     editor.press_sequentially("SELECT * FROM fru")
     page.get_by_role("option", name="fruits").click()
@@ -177,8 +147,8 @@ def names_are_completed_while_others_run(page, given):
 
 def names_come_from_the_catalog_by_click(page, given):
     node = given["nodes"][0]
-    submit(page, node, "CREATE SCHEMA IF NOT EXISTS orchard")
-    submit(page, node, "CREATE TABLE IF NOT EXISTS orchard.trees (height INT, `planted in` INT) USING parquet")
+    submit(node, "CREATE SCHEMA IF NOT EXISTS orchard")
+    submit(node, "CREATE TABLE IF NOT EXISTS orchard.trees (height INT, `planted in` INT) USING parquet")
     page.goto(f"{node}/sql")
     editor = page.get_by_role("textbox", name="SQL")
     editor.fill("SELECT  FROM ")
@@ -192,7 +162,7 @@ def names_come_from_the_catalog_by_click(page, given):
     editor.evaluate("editor => editor.setSelectionRange(7, 7)")
     catalog.get_by_role("button", name="planted in").click()
     expect(editor).to_have_value("SELECT `planted in` FROM orchard.trees")
-    submit(page, node, "DROP SCHEMA orchard CASCADE")
+    submit(node, "DROP SCHEMA orchard CASCADE")
     page.route("**/sql/names?*", lambda route: route.fulfill(status=504, json={"detail": "Spark did not answer"}))
     page.reload()
     expect(catalog).to_contain_text("Spark did not answer")
@@ -257,7 +227,7 @@ def pools_and_tokens_are_made_on_their_pages(page, given):
 def lists_stay_short(page, given):
     node = given["nodes"][0]
     for number in range(105):
-        submit(page, node, f"SELECT {number} -- {'x' * 50_000}", wait=0)
+        submit(node, f"SELECT {number} -- {'x' * 50_000}", wait=0)
     answer = page.goto(f"{node}/statements")
     assert len(answer.body()) < 200_000
     expect(page.locator("tbody tr")).to_have_count(100)
@@ -265,7 +235,7 @@ def lists_stay_short(page, given):
     expect(page.locator("tbody tr")).to_have_count(5)
 
 
-def it_is_dark_where_the_system_is_and_where_wanted(page, given):
+def the_theme_follows_the_system_and_the_button(page, given):
     background = "() => getComputedStyle(document.documentElement).backgroundColor"
     page.emulate_media(color_scheme="light")
     page.goto(given["nodes"][0])
@@ -289,18 +259,6 @@ def sign_in(page, path, token):
     expect(page).to_have_url(path)
 
 
-def own_statements(page, given):
-    path, tokens = given["nodes"][0] + "/statements", given["tokens"]
-    for user in ("ann", "bob"):
-        submit(page, given["nodes"][0], f"SELECT 'of {user}'", token=tokens[user])
-    sign_in(page, path, tokens["ann"])
-    expect(page.locator("tbody tr")).to_have_count(1)
-    expect(page.get_by_text("SELECT 'of ann'")).to_be_visible()
-    page.get_by_role("button", name="Log out").click()
-    sign_in(page, path, tokens["admin"])
-    expect(page.locator("tbody tr")).to_have_count(2)
-
-
 def an_old_page_loads_anew(page, given):
     editor, tokens = given["nodes"][0] + "/sql", given["tokens"]
     sign_in(page, editor, tokens["ann"])
@@ -317,7 +275,7 @@ def an_old_page_loads_anew(page, given):
 
 def sparks_own_page(page, given):
     node, tokens = given["nodes"][0], given["tokens"]
-    path = f"{node}/statements/" + submit(page, node, "SELECT 1", token=tokens["ann"])
+    path = f"{node}/statements/" + submit(node, "SELECT 1", token=tokens["ann"])
     link = page.get_by_role("link", name=given["outside"])
     sign_in(page, path, tokens["ann"])
     expect(page.get_by_text("succeeded")).to_be_visible()

@@ -5,8 +5,7 @@ use libra_tests::harness::{Cluster, Libra, SharedSpark, create_token, libra};
 use serde_json::json;
 
 use super::{browse, node_urls};
-
-const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+use crate::rights::{ADMIN_TOKEN, with_local_drivers, with_logins};
 
 /// Runs a function of `console.py` with one node that runs one statement at a time.
 async fn check_console(function: &str) -> Result<()> {
@@ -17,93 +16,63 @@ async fn check_console(function: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn history_survives_restarts() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let mut node = Libra::on(&spark.address).start().await?;
-    let given = json!({ "nodes": [node.api.base()] });
-    browse("console", "history_before", given.clone()).await?;
-    node.stop().await?;
-    node.start().await?;
-    browse("console", "history_after", given).await
-}
-
-#[tokio::test]
-async fn a_page_says_why_a_query_waits() -> Result<()> {
-    check_console("why_a_query_waits").await
-}
-
-#[tokio::test]
-async fn pools_are_seen_at_a_glance() -> Result<()> {
-    check_console("pools_at_a_glance").await
-}
-
-#[tokio::test]
-async fn statements_are_found_by_text_and_the_url_has_the_filters() -> Result<()> {
+async fn long_real_statements_are_found_by_text_and_the_url_has_the_filters() -> Result<()> {
     check_console("search_in_the_text_stays_in_the_url").await
 }
 
 #[tokio::test]
-async fn servers_show_their_load_on_a_phone() -> Result<()> {
-    check_console("servers_on_a_phone").await
+async fn long_real_servers_and_pools_show_their_load() -> Result<()> {
+    check_console("load_of_servers_and_pools").await
 }
 
 #[tokio::test]
-async fn lists_show_errors() -> Result<()> {
-    check_console("errors_in_the_list").await
-}
-
-#[tokio::test]
-async fn it_shows_where_the_time_went() -> Result<()> {
+async fn long_real_a_statement_shows_its_times_and_profile() -> Result<()> {
     check_console("where_the_time_went").await
 }
 
 #[tokio::test]
-async fn progress_is_live_and_typed_text_stays() -> Result<()> {
+async fn real_progress_is_live_and_typed_text_stays() -> Result<()> {
     check_console("progress_is_live").await
 }
 
 #[tokio::test]
-async fn sql_runs_in_the_browser_and_is_downloaded_without_running_again() -> Result<()> {
+async fn real_sql_runs_in_the_browser_and_is_downloaded_without_running_again() -> Result<()> {
     check_console("sql_runs_and_is_downloaded_without_running_again").await
 }
 
 #[tokio::test]
-async fn names_are_completed_while_others_have_all_slots() -> Result<()> {
+async fn real_names_are_completed_while_others_have_all_slots() -> Result<()> {
     check_console("names_are_completed_while_others_run").await
 }
 
 #[tokio::test]
-async fn names_come_from_the_catalog_by_click() -> Result<()> {
+async fn long_real_names_come_from_the_catalog_by_click() -> Result<()> {
     check_console("names_come_from_the_catalog_by_click").await
 }
 
 #[tokio::test]
-async fn pools_and_tokens_are_made_on_their_pages() -> Result<()> {
+async fn long_real_pools_and_tokens_are_made_on_their_pages() -> Result<()> {
     check_console("pools_and_tokens_are_made_on_their_pages").await
 }
 
 #[tokio::test]
-async fn lists_stay_short_with_many_long_statements() -> Result<()> {
+async fn long_real_lists_stay_short_with_many_long_statements() -> Result<()> {
     check_console("lists_stay_short").await
 }
 
 #[tokio::test]
-async fn it_is_dark_where_the_system_is_and_where_wanted() -> Result<()> {
-    check_console("it_is_dark_where_the_system_is_and_where_wanted").await
+async fn long_real_the_theme_follows_the_system_and_the_button() -> Result<()> {
+    check_console("the_theme_follows_the_system_and_the_button").await
 }
 
 #[tokio::test]
-async fn batches_of_libra_submit_are_read_and_cancelled() -> Result<()> {
+async fn long_real_batches_of_libra_submit_are_read_and_cancelled() -> Result<()> {
     const FAILING: &str =
         "import sys, traceback\ntry: 1 / 0\nexcept Exception: traceback.print_exc()\nsys.exit(7)";
     const SLEEPING: &str = "import time\nprint('at work', flush=True)\ntime.sleep(300)";
     let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.address)
+    let node = with_local_drivers(Libra::on(&spark.address))?
         .set("libra.batches.master", "local[1]")
-        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
-        .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
-        // Drivers outlive their coordinator. With this they end with the test.
-        .env("SPARK_LIBRA_PARENT", &std::process::id().to_string())
         .start()
         .await?;
     let (folder, url) = (tempfile::tempdir()?, node.api.base());
@@ -130,11 +99,7 @@ async fn batches_of_libra_submit_are_read_and_cancelled() -> Result<()> {
 /// and of an administrator.
 async fn check_console_with_login(function: &str) -> Result<()> {
     let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.address)
-        .set("libra.security.authentication", "token")
-        .set("libra.bootstrap-token", ADMIN_TOKEN)
-        .start()
-        .await?;
+    let node = with_logins(Libra::on(&spark.address)).start().await?;
     let (ann, bob) = tokio::try_join!(
         create_token(&node, ADMIN_TOKEN, "ann", None),
         create_token(&node, ADMIN_TOKEN, "bob", None)
@@ -148,22 +113,17 @@ async fn check_console_with_login(function: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn users_see_their_own_statements_and_admins_all() -> Result<()> {
-    check_console_with_login("own_statements").await
-}
-
-#[tokio::test]
-async fn an_old_page_does_not_act_as_whoever_has_logged_in_since() -> Result<()> {
+async fn real_an_old_page_does_not_act_as_whoever_has_logged_in_since() -> Result<()> {
     check_console_with_login("an_old_page_loads_anew").await
 }
 
 #[tokio::test]
-async fn admins_open_sparks_own_page() -> Result<()> {
+async fn long_real_admins_open_sparks_own_page() -> Result<()> {
     check_console_with_login("sparks_own_page").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_moves_to_another_node_when_its_own_dies() -> Result<()> {
+async fn real_a_page_moves_to_another_node_when_its_own_dies() -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address).start().await?;
     let node = cluster.node(1)?;

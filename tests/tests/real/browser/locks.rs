@@ -11,7 +11,7 @@ use crate::catalog::dead_writer::kill_spark_in_commit;
 use crate::catalog::{compile_file_system, on_file_system};
 
 #[tokio::test]
-async fn long_a_stuck_lock_is_released_only_after_a_confirmation() -> Result<()> {
+async fn long_real_a_stuck_lock_is_released_only_after_a_confirmation() -> Result<()> {
     let (classes, metastore) = (compile_file_system()?, Metastore::start().await?);
     let spark = on_file_system(metastore.spark(SparkServer::builder()), &classes);
     let mut spark = spark.start().await?;

@@ -50,7 +50,7 @@ async fn single_sign_on_opens_all_nodes_until_the_logout() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn over_tls_a_certificate_needs_no_login() -> Result<()> {
+async fn long_over_tls_a_certificate_needs_no_login() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&["alice"]).await?);
     let mut node = Libra::on(stub.connection_string())
         .set("libra.security.authentication", "token,certificate")

@@ -2,7 +2,7 @@
 //!
 //! A test starts its nodes here, then [`browse`] runs a Python function with a page.
 //!
-//! Needs what `tests/run slow browser` provides: `LIBRA_TEST_BROWSER` (an environment with Playwright),
+//! Needs what `tests/run` provides: `LIBRA_TEST_BROWSER` (an environment with Playwright),
 //! `LIBRA_TEST_CHROMIUM`, a real Spark and the built binaries.
 
 mod console;
@@ -15,7 +15,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::Cluster;
+use libra_tests::harness::{Cluster, python_with_kit};
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -33,10 +33,9 @@ async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
 async fn browse_within(limit: Duration, file: &str, function: &str, given: Value) -> Result<()> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/browser");
     let environment = std::env::var_os("LIBRA_TEST_BROWSER");
-    let environment =
-        environment.context("LIBRA_TEST_BROWSER is not set: run `tests/run slow browser`")?;
-    let script = Command::new(Path::new(&environment).join("bin/python"))
-        .env("PYTHONDONTWRITEBYTECODE", "1")
+    let environment = environment.context("LIBRA_TEST_BROWSER is not set: run `tests/run`")?;
+    let python = python_with_kit(&Path::new(&environment).join("bin/python"));
+    let script = Command::from(python)
         .arg(folder.join("run.py"))
         .args([file, function, &given.to_string()])
         .stdin(Stdio::null())

@@ -28,7 +28,7 @@ class Tour:
 
     def sql(self, user, code, **more):
         """Submits a statement, and returns the path of its page."""
-        return "/statements/" + submit(self.page, self.node, code, token=self.given["tokens"][user], **more)
+        return "/statements/" + submit(self.node, code, token=self.given["tokens"][user], **more)
 
     def succeed(self, user, code):
         path = self.sql(user, code)
@@ -42,6 +42,8 @@ class Tour:
     def check(self, name):
         """Notes the faults of the open page, so that one run shows those of all pages."""
         page = self.page
+        if self.given["audited"] and name not in self.given["audited"]:
+            return
         page.evaluate(Axe().axe_script)
         for screen, size in reversed(SCREENS.items()):
             page.set_viewport_size(size)

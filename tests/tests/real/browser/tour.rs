@@ -10,7 +10,7 @@ use libra_tests::harness::{Libra, SparkServer, create_token, libra_binary, resto
 use serde_json::json;
 
 use super::browse_within;
-use crate::rights::{ADMIN_TOKEN, with_logins};
+use crate::rights::{ADMIN_TOKEN, with_local_drivers, with_logins};
 
 const PAST_STATEMENTS: u64 = 5_000;
 /// Each with the pool and the cores of their statements. Erik uses most, but Bob and Carla together use more.
@@ -23,19 +23,31 @@ const USERS: [(&str, &str, u64); 5] = [
 ];
 
 #[tokio::test]
-async fn long_all_pages_are_accessible_in_both_themes_and_widths() -> Result<()> {
+async fn real_all_pages_load_and_show_the_state_of_the_cluster() -> Result<()> {
+    tour(Some(&[
+        "usage-of-last-week",
+        "overview-without-spark",
+        "login",
+    ]))
+    .await
+}
+
+#[tokio::test]
+async fn long_real_all_pages_are_accessible_in_both_themes_and_widths() -> Result<()> {
+    tour(None).await
+}
+
+/// Visits all pages. An audit of accessibility takes seconds, so `audited` can limit it to some pages.
+async fn tour(audited: Option<&[&str]>) -> Result<()> {
     let spark = SparkServer::builder()
         .cores(4)
         .with_plugin()
         .start()
         .await?;
-    let node = with_logins(Libra::on(&spark.address()))
+    let node = with_local_drivers(with_logins(Libra::on(&spark.address())))?
         .set("libra.rights", "on")
         .set("libra.scheduler.slots", 2)
         .set("libra.batches.master", "local[1]")
-        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
-        .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
-        .env("SPARK_LIBRA_PARENT", &std::process::id().to_string())
         .start()
         .await?;
     let mut tokens = json!({ "admin": ADMIN_TOKEN });
@@ -52,6 +64,7 @@ async fn long_all_pages_are_accessible_in_both_themes_and_widths() -> Result<()>
     .await?;
     let given = json!({
         "nodes": [node.api.base()], "tokens": tokens, "libra": libra_binary()?, "grpc": node.grpc(), "spark": spark.pid(),
+        "audited": audited,
     });
     browse_within(Duration::from_secs(1_000), "tour", "all_pages", given).await
 }
