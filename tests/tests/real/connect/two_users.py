@@ -1,34 +1,20 @@
-"""Two PySpark users of one Spark: `two_users.py HOST:PORT PREFIX`. Fails at the first wrong result.
+"""Two PySpark users of one Spark. `run_users` starts this script with one more argument, PREFIX.
 
 Views, prepared frames and caches of a user must not hide rows that the other user writes, and must not show a user
 rows that belong to the other. All table names start with PREFIX.
 """
 
-import logging
 import sys
 import tempfile
 
-from pyspark.errors import PySparkException
-from pyspark.sql.connect.session import SparkSession
+from libra_kit import equal, fails, run_cases, spark_session
 
-ADDRESS, PREFIX = sys.argv[1:]
-# PySpark prints the server's stack trace of each error.
-logging.disable()
-
-
-def session(user):
-    return SparkSession.builder.remote(f"sc://{ADDRESS}/;user_id={user}").create()
-
-
-ana, ben = session("ana"), session("ben")
+ADDRESS, PREFIX = sys.argv[2], sys.argv[4]
+ana, ben = (spark_session(f"sc://{ADDRESS}/;user_id={user}") for user in ("ana", "ben"))
 
 
 def ids(spark, table):
     return sorted(row.id for row in spark.sql(f"SELECT id FROM {table}").collect())
-
-
-def equal(found, wanted, what):
-    assert found == wanted, f"{what}: {found}, not {wanted}"
 
 
 def views_and_prepared_frames_show_new_rows():
@@ -89,18 +75,13 @@ def cached_views_give_each_user_their_rows():
 def a_failed_overwrite_leaves_the_old_rows():
     table = f"{PREFIX}_failed"
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT id FROM range(3)")
-    try:
-        ben.sql(f"INSERT OVERWRITE {table} SELECT raise_error('no') FROM range(3)")
-    except PySparkException:
-        equal(ids(ana, table), [0, 1, 2], "a table after a failed OVERWRITE")
-    else:
-        raise AssertionError("the OVERWRITE did not fail")
+    fails(lambda: ben.sql(f"INSERT OVERWRITE {table} SELECT raise_error('no') FROM range(3)"))
+    equal(ids(ana, table), [0, 1, 2], "a table after a failed OVERWRITE")
 
 
-views_and_prepared_frames_show_new_rows()
-views_of_what_a_stream_writes_show_new_rows()
-cached_views_give_each_user_their_rows()
-a_failed_overwrite_leaves_the_old_rows()
-# Threads of open sessions would keep the process alive.
-ana.stop()
-ben.stop()
+run_cases([
+    views_and_prepared_frames_show_new_rows,
+    views_of_what_a_stream_writes_show_new_rows,
+    cached_views_give_each_user_their_rows,
+    a_failed_overwrite_leaves_the_old_rows,
+])

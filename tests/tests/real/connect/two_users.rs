@@ -1,19 +1,15 @@
 //! Two users of one Spark, who write and read the same tables.
 
 use anyhow::Result;
-use libra_tests::harness::{Marker, State, Submit};
+use libra_tests::harness::{Marker, State, Submit, run_users};
 
-use super::clients::{Client, pyspark};
 use super::{TIME_LIMIT, coordinator};
 
 #[tokio::test]
 async fn long_real_what_a_user_keeps_hides_no_rows_and_shows_none_of_others() -> Result<()> {
     let (_, libra) = coordinator().await?;
-    let mut script = pyspark("4.3", "two_users.py")?;
-    script.arg(format!("127.0.0.1:{}", libra.connect()));
-    script.arg(format!("two_users_{}", Marker::new()));
-    Client::start("two users", script)?.succeeded().await?;
-    Ok(())
+    let prefix = format!("two_users_{}", Marker::new());
+    run_users("real/connect/two_users.py", &libra, &[&prefix]).await
 }
 
 #[tokio::test]
