@@ -1,0 +1,148 @@
+# shellcheck shell=bash
+# Functions of tests/run that install what tests need, and export the variables that name it. Each fails if it cannot.
+
+CACHE="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}"
+VENV="$CACHE/test-python"
+PATH="$PATH:$VENV/bin"
+
+# venv FOLDER FILE [MORE]...: the venv of a file of requirements, made anew when a file changes. What MORE
+# names is a second version: it goes to a folder of the venv that is called as the file.
+venv() (
+  local there="$1" stamp="$1/complete" lock more
+  local install=("$1/bin/python" -m pip install --quiet --disable-pip-version-check)
+  shift
+  mkdir -p "$CACHE"
+  exec {lock}>"$there.lock"
+  flock "$lock"
+  if ! cat "$@" | cmp -s - "$stamp"; then
+    rm -rf "$there"
+    python3 -m venv "$there"
+    "${install[@]}" -r "$1"
+    for more in "${@:2}"; do
+      "${install[@]}" --no-deps --target "$there/$(basename "$more" .txt)" -r "$more"
+    done
+    cat "$@" >"$stamp"
+  fi
+)
+
+# unpack_debian PROGRAM PACKAGE...: unpacks packages and their missing dependencies into the cache. PROGRAM is a path
+# in them, such as usr/sbin/nginx. The script $CACHE/nginx/nginx then starts it.
+unpack_debian() (
+  local program="$1" name="${1##*/}" lock package
+  local there="$CACHE/$name"
+  shift
+  mkdir -p "$CACHE"
+  exec {lock}>"$there.lock"
+  flock "$lock"
+  [[ ! -x "$there/$name" ]] || return 0
+  command -v apt-get >/dev/null || { echo "these tests need $name, or apt-get to download it" >&2; return 1; }
+  rm -rf "$there"
+  mkdir "$there"
+  cd "$there" || return
+  download() {
+    apt-get install --simulate --reinstall --no-install-recommends "$@" | awk '/^Inst/ {print $2}' | xargs apt-get download -qq
+  }
+  download "$@" || { apt-get update -qq && download "$@"; }
+  for package in *.deb; do dpkg -x "$package" .; done
+  rm ./*.deb
+  [[ -x "$program" ]] || { echo "the packages $* have no $program" >&2; return 1; }
+  cat >fonts.conf <<END
+<fontconfig><dir>/usr/share/fonts</dir><dir>$there/usr/share/fonts</dir><cachedir>$there/fonts</cachedir></fontconfig>
+END
+  cat >"$name" <<END
+#!/bin/sh
+export FONTCONFIG_FILE="$there/fonts.conf"
+export LD_LIBRARY_PATH="$(find "$there" -name '*.so*' -printf '%h\n' | sort -u | paste -sd:)"
+exec "$there/$program" "\$@"
+END
+  chmod +x "$name"
+)
+
+# need_program PROGRAM PACKAGE...: as unpack_debian, unless the program is installed. Puts it on the PATH.
+need_program() {
+  PATH="$PATH:/usr/sbin:$CACHE/${1##*/}"
+  if ! command -v "${1##*/}" >/dev/null; then unpack_debian "$@"; fi
+}
+
+# nextest, cargo-deny, and the Python of tests that need no client of Spark.
+need_tools() {
+  venv "$VENV" tests/requirements.txt
+  export LIBRA_TEST_PYTHON="$VENV/bin/python"
+}
+
+need_promtool() {
+  need_program usr/bin/promtool prometheus
+}
+
+need_nginx() {
+  need_program usr/sbin/nginx nginx
+  LIBRA_TEST_NGINX="$(command -v nginx)"
+  export LIBRA_TEST_NGINX
+}
+
+# An installed slapd is not used: AppArmor may keep it from the files of tests.
+need_ldap() {
+  unpack_debian usr/sbin/slapd slapd
+  export LIBRA_TEST_SLAPD="$CACHE/slapd"
+}
+
+need_browser() {
+  need_program usr/lib/chromium/chromium chromium fonts-dejavu-core
+  LIBRA_TEST_CHROMIUM="$(command -v chromium)"
+  export LIBRA_TEST_CHROMIUM LIBRA_TEST_BROWSER="$CACHE/test-browser"
+  venv "$LIBRA_TEST_BROWSER" tests/tests/real/browser/requirements.txt
+}
+
+# PySpark, ADBC, dbt and the other clients of tests/clients.
+need_clients() {
+  export LIBRA_TEST_CLIENTS="$CACHE/test-clients"
+  venv "$LIBRA_TEST_CLIENTS" tests/clients/requirements.txt tests/clients/pyspark-*.txt
+}
+
+# Superset, Airflow, dbt-fabricspark and the JDBC driver of Flight SQL. Only long tests use them.
+need_large_clients() {
+  LIBRA_TEST_FLIGHT_JDBC="$(tests/jar.sh org.apache.arrow:flight-sql-jdbc-driver:18.3.0)"
+  export LIBRA_TEST_FLIGHT_JDBC LIBRA_TEST_SUPERSET="$CACHE/test-superset"
+  export LIBRA_TEST_AIRFLOW="$CACHE/test-airflow" LIBRA_TEST_LIVY_DBT="$CACHE/test-livy-dbt"
+  venv "$LIBRA_TEST_AIRFLOW" tests/tests/real/livy/requirements.txt
+  venv "$LIBRA_TEST_LIVY_DBT" tests/tests/real/livy/dbt.txt
+  venv "$LIBRA_TEST_SUPERSET" deploy/superset/requirements.txt
+  # pip writes into the folder that it installs.
+  cp -rT deploy/superset "$WORK/superset"
+  "$LIBRA_TEST_SUPERSET/bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$WORK/superset"
+}
+
+# The servers of YARN and HDFS, as a class path.
+need_hadoop() {
+  local artifact
+  export LIBRA_TEST_HADOOP=''
+  for artifact in org.apache.hadoop:hadoop-client-minicluster:3.5.0 org.bouncycastle:bc{prov,pkix,util}-jdk18on:1.82; do
+    LIBRA_TEST_HADOOP+="${LIBRA_TEST_HADOOP:+:}$(tests/jar.sh "$artifact")"
+  done
+}
+
+# Object stores, Delta Lake and Iceberg.
+need_lake() {
+  local variables
+  variables="$(tests/lake.sh)"
+  eval "$variables"
+}
+
+need_spark_4_1() {
+  local there="$CACHE/test-spark-4.1"
+  PIP_NO_CACHE_DIR=1 venv "$there" tests/tests/real/lake/requirements.txt
+  LIBRA_TEST_SPARK_4_1="$(echo "$there"/lib/python3*/site-packages/pyspark)"
+  export LIBRA_TEST_SPARK_4_1
+}
+
+# use_spark 4.1|4.3: sets SPARK_HOME.
+use_spark() {
+  if [[ "$1" == 4.1 ]]; then
+    need_spark_4_1
+    SPARK_HOME="$LIBRA_TEST_SPARK_4_1"
+  else
+    SPARK_HOME="${LIBRA_TEST_SPARK_HOME:-$("$TARGET/debug/libra-dev" --install-only | tail -n 1)}"
+  fi
+  [[ -x "$SPARK_HOME/bin/spark-submit" ]] || { echo "no Spark in '$SPARK_HOME'" >&2; return 1; }
+  export SPARK_HOME LIBRA_TEST_PYTHONPATH="${SPARK_HOME%/pyspark}"
+}
