@@ -1,7 +1,9 @@
 //! The actuator must respond in the format of Spring Boot.
 
+use http::Method;
 use serde_json::json;
 
+use crate::rest::client::request;
 use crate::rest::node::TestNode;
 
 #[tokio::test]
@@ -10,10 +12,9 @@ async fn health_metrics_and_prometheus() {
     let client = &node.client;
     client.submit("SELECT 1").await;
     let health = client.get("/actuator/health").await;
-    assert_eq!(
-        (health.status.as_u16(), &health.json["status"]),
-        (200, &json!("UP"))
-    );
+    health
+        .assert_status(200)
+        .assert_has(json!({ "status": "UP" }));
     assert_eq!(health.json["components"]["raft"]["status"], "UP");
     assert_eq!(
         client.get("/actuator/health/readiness").await.json,
@@ -64,58 +65,48 @@ async fn health_metrics_and_prometheus() {
 
     let text = client.get("/actuator/prometheus").await;
     assert!(text.header("content-type").starts_with("text/plain"));
-    assert!(
-        text.text().contains("\nlibra_sessions_active 1\n"),
-        "{}",
-        text.text()
-    );
-    assert!(text.text().contains("http_server_requests_seconds_count"));
-    node.stop().await;
+    text.assert_contains("\nlibra_sessions_active 1\n");
+    text.assert_contains("http_server_requests_seconds_count");
 }
 
 #[tokio::test]
 async fn the_document_knows_every_route() {
     let node = TestNode::shared().await;
     let document = node.client.get("/api-docs").await;
-    assert_eq!(document.status, 200);
+    document.assert_status(200);
     let paths = document.json["paths"].as_object().unwrap();
-    for (method, path) in [
-        ("get", "/api/v1/sessions"),
-        ("post", "/api/v1/sessions"),
-        ("get", "/api/v1/sessions/{sessionId}"),
-        ("delete", "/api/v1/sessions/{sessionId}"),
-        ("post", "/api/v1/sessions/{sessionId}/statements"),
-        ("get", "/api/v1/sessions/{sessionId}/statements"),
-        ("get", "/api/v1/statements"),
-        ("get", "/api/v1/sessions/{sessionId}/statements/{jobId}"),
+    let statement = ["", "/result", "/events", "/cancel"];
+    for (parent, children) in [
         (
-            "get",
-            "/api/v1/sessions/{sessionId}/statements/{jobId}/result",
+            "/api/v1",
+            &[
+                "/sessions",
+                "/statements",
+                "/pools",
+                "/pools/{name}",
+                "/cluster",
+            ][..],
         ),
+        ("/api/v1/sessions/{sessionId}", &["", "/statements"]),
         (
-            "get",
-            "/api/v1/sessions/{sessionId}/statements/{jobId}/events",
+            "/api/v1/sessions/{sessionId}/statements/{jobId}",
+            &statement,
         ),
-        (
-            "post",
-            "/api/v1/sessions/{sessionId}/statements/{jobId}/cancel",
-        ),
-        ("get", "/api/v1/statements/{jobId}"),
-        ("get", "/api/v1/statements/{jobId}/result"),
-        ("get", "/api/v1/statements/{jobId}/events"),
-        ("post", "/api/v1/statements/{jobId}/cancel"),
-        ("get", "/api/v1/pools"),
-        ("put", "/api/v1/pools/{name}"),
-        ("delete", "/api/v1/pools/{name}"),
-        ("get", "/api/v1/cluster"),
-        ("get", "/actuator/health"),
-        ("get", "/actuator/metrics/{name}"),
-        ("get", "/actuator/prometheus"),
+        ("/api/v1/statements/{jobId}", &statement),
+        ("/actuator", &["/health", "/metrics/{name}", "/prometheus"]),
     ] {
-        let operation = paths.get(path).and_then(|verbs| verbs.get(method));
-        assert!(operation.is_some(), "{method} {path}");
+        for child in children {
+            let path = format!("{parent}{child}");
+            let options = request(Method::OPTIONS, &path.replace(['{', '}'], ""), &[], "");
+            for method in node.client.send(options).await.header("allow").split(", ") {
+                let is_documented = paths[&path].get(method.to_lowercase()).is_some();
+                assert!(
+                    is_documented || ["HEAD", "OPTIONS"].contains(&method),
+                    "{method} {path}"
+                );
+            }
+        }
     }
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -125,15 +116,16 @@ async fn the_page_of_the_document_needs_nothing_from_outside() {
         let page = node.client.get(path).await;
         assert_eq!(page.status, 200, "{path}");
         assert!(page.header("content-type").starts_with("text/html"));
-        assert!(!page.text().contains("https://"), "{}", page.text());
+        page.assert_lacks("https://");
     }
-    let script = node.client.get("/swagger-ui/swagger-initializer.js").await;
-    assert!(script.text().contains("/api-docs"), "{}", script.text());
+    node.client
+        .get("/swagger-ui/swagger-initializer.js")
+        .await
+        .assert_contains("/api-docs");
     let bundle = node.client.get("/swagger-ui/swagger-ui-bundle.js").await;
     assert!(bundle.bytes.len() > 100_000);
     node.client
         .get("/swagger-ui/nothing.js")
         .await
         .assert_problem(404, "not-found");
-    node.stop().await;
 }

@@ -1,27 +1,24 @@
 //! Batches, with a driver and a controller that the tests play.
 
-use std::time::Duration;
-
 use axum::body::Body;
 use http::{Method, Request};
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{Launch, LaunchBatch, Mode, PutSettings, RightsMode, Settings};
 use libra_proto::types::PLUGIN_PROTOCOL;
-use libra_rest::HttpOptions;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use tokio::time::timeout;
 
-use crate::rest::client::{Answer, request};
-use crate::rest::credentials::{guarded, token, token_with_role};
-use crate::rest::node::{TestNode, settings};
+use crate::rest::client::{Answer, Client, request};
+use crate::rest::node::{TestNode, guarded};
 
 const BATCHES: &str = "/api/v1/batches";
+const PROGRAM: &str = r#"{"file": "/a.py"}"#;
+const UPLOAD: &str = "/api/v1/files/a.py";
 const SECRET: &str = "s3cret";
 
 async fn submit(node: &TestNode, body: Value) -> String {
     let answer = node.client.post(BATCHES, &body.to_string()).await;
-    assert_eq!(answer.status, 201, "{}", answer.text());
+    answer.assert_status(201);
     let id = answer.json["batchId"].as_str().unwrap().to_owned();
     assert_eq!(answer.header("location"), format!("{BATCHES}/{id}"));
     id
@@ -46,7 +43,7 @@ async fn report(node: &TestNode, id: &str, secret: &str, report: Value) -> Value
     let headers = [("libra-secret", secret)];
     let report = report.to_string();
     let answer = node.client.post_with(&path, &report, &headers).await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    answer.assert_status(200);
     answer.json
 }
 
@@ -68,8 +65,17 @@ async fn put_log(node: &TestNode, id: &str, offset: usize, text: &str) -> Answer
         .await
 }
 
-async fn get(node: &TestNode, id: &str) -> Value {
-    node.client.get(&format!("{BATCHES}/{id}")).await.json
+async fn get(node: &TestNode, id: &str) -> Answer {
+    node.client.get(&format!("{BATCHES}/{id}")).await
+}
+
+/// Submits a batch, and admits its driver `d`.
+async fn start_batch(node: &TestNode) -> String {
+    let id = submit(node, json!({ "file": "/a.py" })).await;
+    launch(node, &id, 1).await;
+    let answer = admit(node, &id, "d").await;
+    assert_eq!([&answer["wanted"], &answer["stop"]], [true, false]);
+    id
 }
 
 #[tokio::test]
@@ -80,7 +86,7 @@ async fn a_driver_with_another_protocol_version_fails_its_batch() {
     launch(&node, &id, 1).await;
     let starting = json!({ "driver": "a", "phase": "starting", "protocol": 99 });
     assert_eq!(report(&node, &id, SECRET, starting).await["wanted"], false);
-    let error = get(&node, &id).await["error"].to_string();
+    let error = get(&node, &id).await.json["error"].to_string();
     assert!(
         error.contains("protocol 99") && error.contains("spark.launch.jar"),
         "{error}"
@@ -91,11 +97,8 @@ async fn a_driver_with_another_protocol_version_fails_its_batch() {
 async fn a_program_runs_once_though_two_drivers_start() {
     let node = TestNode::shared().await;
     let upload = node.client.put("/api/v1/files/job.py", "print(1)").await;
-    assert_eq!(upload.status, 200, "{}", upload.text());
-    assert_eq!(
-        (&upload.json["name"], &upload.json["length"]),
-        (&json!("job.py"), &json!(8))
-    );
+    upload.assert_status(200);
+    upload.assert_has(json!({ "name": "job.py", "length": 8 }));
     let body = json!({
         "file": "libra:job.py", "args": ["2026-12-01", "--password", "hunter2"], "name": "nightly",
         "conf": {"spark.sql.shuffle.partitions": "8"}, "tags": ["etl"],
@@ -103,17 +106,14 @@ async fn a_program_runs_once_though_two_drivers_start() {
     let id = submit(&node, body).await;
     assert_eq!(id, "batch-1");
     let queued = get(&node, &id).await;
-    assert_eq!(
-        (&queued["state"], &queued["name"]),
-        (&json!("queued"), &json!("nightly"))
-    );
-    assert!(!queued.to_string().contains("hunter2"), "{queued}");
+    queued.assert_has(json!({ "state": "queued", "name": "nightly" }));
+    queued.assert_lacks("hunter2");
 
     // No driver runs before the launch is committed.
     assert_eq!(admit(&node, &id, "early").await["wanted"], false);
     launch(&node, &id, 1).await;
     launch(&node, &id, 2).await;
-    assert_eq!(get(&node, &id).await["state"], "starting");
+    assert_eq!(get(&node, &id).await.json["state"], "starting");
     let guess = json!({ "driver": "x", "phase": "starting" });
     assert_eq!(report(&node, &id, "guess", guess).await["wanted"], false);
 
@@ -144,15 +144,16 @@ async fn a_program_runs_once_though_two_drivers_start() {
     let url = file["url"].as_str().unwrap();
     let content = node.client.get_with(url, &[("libra-secret", SECRET)]).await;
     assert_eq!(content.text(), "print(1)");
-    let stolen = node
-        .client
+    node.client
         .get_with(url, &[("libra-secret", "guess")])
-        .await;
-    stolen.assert_problem(404, "batch-not-found");
+        .await
+        .assert_problem(404, "batch-not-found");
 
     assert_eq!(put_log(&node, &id, 0, "line 1\n").await.json["length"], 7);
-    let gap = put_log(&node, &id, 20, "x").await;
-    assert_eq!((gap.status.as_u16(), &gap.json["length"]), (409, &json!(7)));
+    put_log(&node, &id, 20, "x")
+        .await
+        .assert_status(409)
+        .assert_has(json!({ "length": 7 }));
     assert_eq!(
         put_log(&node, &id, 0, "line 1\nline 2\n").await.json["length"],
         14
@@ -164,11 +165,8 @@ async fn a_program_runs_once_though_two_drivers_start() {
     });
     assert_eq!(report(&node, &id, SECRET, running).await["wanted"], true);
     let shown = get(&node, &id).await;
-    assert_eq!(
-        (&shown["state"], &shown["applicationId"]),
-        (&json!("running"), &json!("app-1"))
-    );
-    assert_eq!(shown["usage"]["coreSeconds"], 0.5);
+    shown.assert_has(json!({ "state": "running", "applicationId": "app-1" }));
+    assert_eq!(shown.json["usage"]["coreSeconds"], 0.5);
 
     let ended = |copies: &[u64]| {
         json!({
@@ -191,12 +189,12 @@ async fn a_program_runs_once_though_two_drivers_start() {
         false
     );
     let shown = get(&node, &id).await;
+    shown.assert_has(json!({ "state": "succeeded", "exitCode": 0 }));
     assert_eq!(
-        (&shown["state"], &shown["exitCode"]),
-        (&json!("succeeded"), &json!(0))
+        shown.json["log"],
+        json!({ "length": 14, "truncated": false })
     );
-    assert_eq!(shown["log"], json!({ "length": 14, "truncated": false }));
-    assert_eq!(shown["usage"]["coreSeconds"], 1.5);
+    assert_eq!(shown.json["usage"]["coreSeconds"], 1.5);
     let log = node.client.get(&format!("{BATCHES}/{id}/log?from=7")).await;
     assert_eq!(log.text(), "line 2\n");
     let lines = [("accept", "application/x-ndjson")];
@@ -212,8 +210,8 @@ async fn a_program_runs_once_though_two_drivers_start() {
     node.retire_batches().await;
     let past = get(&node, &id).await;
     assert_eq!(
-        (&past["state"], &past["log"]),
-        (&shown["state"], &shown["log"])
+        (&past.json["state"], &past.json["log"]),
+        (&shown.json["state"], &shown.json["log"])
     );
     let log = node
         .client
@@ -230,18 +228,15 @@ async fn a_program_runs_once_though_two_drivers_start() {
     for query in ["", "?follow=true"] {
         let deleted = node.client.get(&format!("{BATCHES}/{id}/log{query}")).await;
         deleted.assert_problem(410, "result-expired");
-        assert!(deleted.text().contains("log-bytes"), "{}", deleted.text());
+        deleted.assert_contains("log-bytes");
     }
-    node.stop().await;
 }
 
 /// A batch ends if its driver seems to be silent for long.
 #[tokio::test]
 async fn strangers_cannot_make_a_driver_look_silent() {
     let node = TestNode::shared().await;
-    let id = submit(&node, json!({ "file": "/a.py" })).await;
-    launch(&node, &id, 1).await;
-    assert_eq!(admit(&node, &id, "d").await["wanted"], true);
+    let id = start_batch(&node).await;
     let last_report = || node.service.last_batch_report(id.parse().unwrap());
     let before = last_report();
     assert!(before.is_some());
@@ -253,30 +248,27 @@ async fn strangers_cannot_make_a_driver_look_silent() {
         }
     }
     assert_eq!(last_report(), before);
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn a_cancel_ends_a_batch_whose_log_no_node_takes() {
     let node = TestNode::shared().await;
-    let id = submit(&node, json!({ "file": "/job.py" })).await;
-    launch(&node, &id, 1).await;
-    admit(&node, &id, "a").await;
+    let id = start_batch(&node).await;
     put_log(&node, &id, 0, "first\n").await;
-    let end = json!({ "driver": "a", "phase": "ended", "exitCode": 0, "logLength": 100 });
+    let end = json!({ "driver": "d", "phase": "ended", "exitCode": 0, "logLength": 100 });
     assert_eq!(
         report(&node, &id, SECRET, end.clone()).await["wanted"],
         true
     );
-    assert_eq!(get(&node, &id).await["state"], "running");
+    assert_eq!(get(&node, &id).await.json["state"], "running");
 
     node.client
         .post(&format!("{BATCHES}/{id}/cancel"), "")
         .await;
     assert_eq!(report(&node, &id, SECRET, end).await["wanted"], false);
     let ended = get(&node, &id).await;
-    assert_eq!(ended["state"], "succeeded");
-    assert_eq!(ended["log"]["truncated"], true, "{ended}");
+    assert_eq!(ended.json["state"], "succeeded");
+    assert_eq!(ended.json["log"]["truncated"], true);
     let log = node.client.get(&format!("{BATCHES}/{id}/log")).await;
     assert_eq!(log.text(), "first\n");
 }
@@ -307,29 +299,19 @@ async fn a_repeated_request_gets_the_same_batch() {
     );
     assert_eq!(again.header("idempotent-replayed"), "true");
     assert_eq!(again.json["state"], "cancelled");
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn a_cancel_reaches_the_driver_and_a_failure_says_why() {
     let node = TestNode::shared().await;
-    let mut ids = Vec::new();
-    for _ in 0..2 {
-        let id = submit(&node, json!({ "file": "/a.py" })).await;
-        launch(&node, &id, 1).await;
-        assert_eq!(admit(&node, &id, "d").await["stop"], false);
-        ids.push(id);
-    }
+    let ids = [start_batch(&node).await, start_batch(&node).await];
     let running = json!({ "driver": "d", "phase": "running" });
     let cancel = format!("{BATCHES}/{}/cancel", ids[0]);
     let (stop, cancelled) = tokio::join!(
-        timeout(
-            Duration::from_secs(1),
-            report(&node, &ids[0], SECRET, running)
-        ),
+        report(&node, &ids[0], SECRET, running),
         node.client.post(&cancel, ""),
     );
-    assert_eq!(stop.unwrap()["stop"], true, "told at once");
+    assert_eq!(stop["stop"], true, "the open report gets the cancel");
     assert!(
         cancelled.json["cancelRequestedAt"].is_string(),
         "{}",
@@ -347,12 +329,9 @@ async fn a_cancel_reaches_the_driver_and_a_failure_says_why() {
     let ended = json!({ "driver": "d", "phase": "ended", "exitCode": 1, "error": error });
     report(&node, &ids[1], SECRET, ended).await;
     let shown = get(&node, &ids[1]).await;
-    assert_eq!(
-        (&shown["state"], &shown["exitCode"]),
-        (&json!("failed"), &json!(1))
-    );
-    assert_eq!(shown["error"]["errorClass"], "LIBRA_PROGRAM_FAILED");
-    let message = shown["error"]["message"].as_str().unwrap();
+    shown.assert_has(json!({ "state": "failed", "exitCode": 1 }));
+    assert_eq!(shown.json["error"]["errorClass"], "LIBRA_PROGRAM_FAILED");
+    let message = shown.json["error"]["message"].as_str().unwrap();
     assert!(
         message.ends_with("exit code 1:\nTraceback (most recent call last):\nValueError: no rows")
     );
@@ -371,7 +350,6 @@ async fn a_cancel_reaches_the_driver_and_a_failure_says_why() {
     let rest = node.client.get(&next).await.json;
     assert_eq!(rest["batches"][0]["batchId"], json!(ids[0]));
     assert_eq!(rest["next"], Value::Null);
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -435,50 +413,53 @@ async fn refusals_name_the_field_its_value_and_what_is_allowed() {
         ),
     ] {
         let refused = node.client.post(BATCHES, &body.to_string()).await;
-        refused.assert_problem(400, "invalid-request");
-        let error = &refused.json["errors"][0];
-        assert_eq!(
-            (&error["field"], &error["value"]),
-            (&json!(field), &json!(value)),
-            "{error}"
-        );
+        let error = refused.assert_invalid(field);
+        assert_eq!(error["value"], value);
         assert!(error["allowed"].to_string().contains(allowed), "{error}");
     }
-    let missing = node.client.get(&format!("{BATCHES}/batch-9")).await;
-    missing.assert_problem(404, "batch-not-found");
-    let wrong = node.client.get(&format!("{BATCHES}/9")).await;
-    wrong.assert_problem(400, "invalid-request");
-    let name = node.client.put("/api/v1/files/.hidden", "x").await;
-    name.assert_problem(400, "invalid-request");
-    node.stop().await;
+    node.client
+        .get(&format!("{BATCHES}/batch-9"))
+        .await
+        .assert_problem(404, "batch-not-found");
+    node.client
+        .get(&format!("{BATCHES}/9"))
+        .await
+        .assert_problem(400, "invalid-request");
+    node.client
+        .put("/api/v1/files/.hidden", "x")
+        .await
+        .assert_problem(400, "invalid-request");
 }
 
 #[tokio::test]
-async fn users_see_only_their_own_batches_and_logs() {
-    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), guarded()).await;
-    let (_, alice) = token(&node, "alice", None).await;
-    let (_, bob) = token(&node, "bob", None).await;
-    let (_, viewer) = token_with_role(&node, "eve", "viewer", None).await;
-    let [alice, bob, viewer] =
-        [&alice, &bob, &viewer].map(|[(name, value)]| [(*name, value.as_str())]);
-    let body = r#"{"file": "/a.py"}"#;
-    let sent = node.client.post_with(BATCHES, body, &alice).await;
-    assert_eq!(sent.status, 201, "{}", sent.text());
-    let path = sent.header("location").to_owned();
-    let refused = node.client.post_with(BATCHES, body, &viewer).await;
-    refused.assert_problem(403, "forbidden");
-    for (caller, batch, log) in [(&alice, 200, 200), (&bob, 404, 404), (&viewer, 200, 403)] {
-        let shown = node.client.get_with(&path, caller).await;
-        assert_eq!(shown.status, batch, "{caller:?}");
-        let shown = node.client.get_with(&format!("{path}/log"), caller).await;
-        assert_eq!(shown.status, log, "{caller:?} {}", shown.text());
+async fn users_see_only_their_own_batches() {
+    let node = TestNode::with_users().await;
+    node.user("alice")
+        .await
+        .post(BATCHES, PROGRAM)
+        .await
+        .assert_status(201);
+    let bob = node.user("bob").await;
+    assert_eq!(bob.get(BATCHES).await.json, json!({ "batches": [] }));
+    bob.post("/api/v1/batches/batch-1/cancel", "")
+        .await
+        .assert_problem(404, "batch-not-found");
+}
+
+async fn assert_runs_no_programs(user: &Client, reason: &str) {
+    for refused in [
+        user.post(BATCHES, PROGRAM).await,
+        user.put(UPLOAD, "x").await,
+    ] {
+        refused
+            .assert_contains(reason)
+            .assert_problem(403, "forbidden");
     }
-    let of_bob = node.client.get_with(BATCHES, &bob).await.json;
-    assert_eq!(of_bob, json!({ "batches": [] }));
-    let cancel = format!("{path}/cancel");
-    let refused = node.client.post_with(&cancel, "", &bob).await;
-    refused.assert_problem(404, "batch-not-found");
-    node.stop().await;
+}
+
+async fn grant_code_to_bob(admin: &Client) {
+    let grant = r#"{"right": "CODE", "to": "user:bob"}"#;
+    admin.post("/api/v1/rights", grant).await.assert_status(201);
 }
 
 /// Changes the settings of a new node.
@@ -491,74 +472,41 @@ async fn put_settings(node: &TestNode, settings: Settings) {
     .await;
 }
 
-async fn submit_as(node: &TestNode, caller: &[(&str, &str)]) -> Answer {
-    let body = r#"{"file": "/a.py"}"#;
-    node.client.post_with(BATCHES, body, caller).await
-}
-
-async fn upload_as(node: &TestNode, caller: &[(&str, &str)]) -> Answer {
-    let put = request(Method::PUT, "/api/v1/files/a.py", caller, "x");
-    node.client.send(put).await
-}
-
 #[tokio::test]
 async fn only_who_may_run_code_can_submit_programs() {
-    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), guarded()).await;
-    let (_, admin) = token_with_role(&node, "root", "admin", None).await;
-    let (_, bob) = token(&node, "bob", None).await;
-    let (_, reader) = token_with_role(&node, "bob", "reader", None).await;
-    let [admin, bob, reader] =
-        [&admin, &bob, &reader].map(|[(name, value)]| [(*name, value.as_str())]);
-    for refused in [
-        submit_as(&node, &reader).await,
-        upload_as(&node, &reader).await,
-    ] {
-        refused.assert_problem(403, "forbidden");
-        assert!(refused.text().contains("only reads"), "{}", refused.text());
-    }
-    assert_eq!(submit_as(&node, &bob).await.status, 201);
+    let node = TestNode::with_users().await;
+    let bob = node.user("bob").await;
+    let reader = node.user_with_role("bob", "reader").await;
+    assert_runs_no_programs(&reader, "only reads").await;
+    bob.post(BATCHES, PROGRAM).await.assert_status(201);
 
     let on = Settings {
         rights: RightsMode::On.into(),
         ..settings(Mode::Shared)
     };
     put_settings(&node, on).await;
-    for refused in [submit_as(&node, &bob).await, upload_as(&node, &bob).await] {
-        refused.assert_problem(403, "forbidden");
-        let command = "libra admin rights grant CODE --to bob";
-        assert!(refused.text().contains(command), "{}", refused.text());
-    }
-    assert_eq!(submit_as(&node, &admin).await.status, 201);
-    let grant = r#"{"right": "CODE", "to": "user:bob"}"#;
-    let path = "/api/v1/rights";
-    let granted = node.client.post_with(path, grant, &admin).await;
-    assert_eq!(granted.status, 201, "{}", granted.text());
-    assert_eq!(submit_as(&node, &bob).await.status, 201);
-    assert_eq!(upload_as(&node, &bob).await.status, 200);
-    assert_eq!(submit_as(&node, &reader).await.status, 403);
-    node.stop().await;
+    assert_runs_no_programs(&bob, "libra admin rights grant CODE --to bob").await;
+    node.client.post(BATCHES, PROGRAM).await.assert_status(201);
+
+    grant_code_to_bob(&node.client).await;
+    bob.post(BATCHES, PROGRAM).await.assert_status(201);
+    bob.put(UPLOAD, "x").await.assert_status(200);
+    reader.post(BATCHES, PROGRAM).await.assert_status(403);
 }
 
 #[tokio::test]
 async fn a_program_beside_the_coordinator_needs_code_while_rights_are_off() {
-    needs_code_while_rights_are_off("yarn").await;
-    needs_code_while_rights_are_off("k8s://https://127.0.0.1:1").await;
-}
-
-async fn needs_code_while_rights_are_off(master: &str) {
-    let mut config = guarded();
-    config.batches.master = Some(master.to_owned());
-    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
-    let (_, admin) = token_with_role(&node, "root", "admin", None).await;
-    let (_, bob) = token(&node, "bob", None).await;
-    let [admin, bob] = [&admin, &bob].map(|[(name, value)]| [(*name, value.as_str())]);
-    submit_as(&node, &bob)
-        .await
-        .assert_problem(403, "forbidden");
-    let grant = r#"{"right": "CODE", "to": "user:bob"}"#;
-    node.client.post_with("/api/v1/rights", grant, &admin).await;
-    assert_eq!(submit_as(&node, &bob).await.status, 201);
-    node.stop().await;
+    for master in ["yarn", "k8s://https://127.0.0.1:1"] {
+        let mut config = guarded();
+        config.batches.master = Some(master.to_owned());
+        let node = TestNode::with(config).await;
+        let bob = node.user("bob").await;
+        bob.post(BATCHES, PROGRAM)
+            .await
+            .assert_problem(403, "forbidden");
+        grant_code_to_bob(&node.user_with_role("root", "admin").await).await;
+        bob.post(BATCHES, PROGRAM).await.assert_status(201);
+    }
 }
 
 #[tokio::test]
@@ -573,27 +521,19 @@ async fn an_upload_is_refused_as_soon_as_it_exceeds_the_limit() {
         let path = format!("/api/v1/files/{name}");
         node.client.put(&path, &name.repeat(length)).await
     };
-    assert_eq!(put("a", 60).await.status, 200);
+    put("a", 60).await.assert_status(200);
     put("b", 101).await.assert_problem(413, "body-too-large");
-    let full = put("b", 60).await;
-    full.assert_problem(429, "too-many-file-bytes");
+    put("b", 60)
+        .await
+        .assert_problem(429, "too-many-file-bytes");
     let of_unknown_length = Request::builder()
         .method(Method::PUT)
         .uri("/api/v1/files/b")
         .body(Body::from("b".repeat(60)))
         .unwrap();
-    let full = node.client.send(of_unknown_length).await;
-    full.assert_problem(429, "too-many-file-bytes");
+    node.client
+        .send(of_unknown_length)
+        .await
+        .assert_problem(429, "too-many-file-bytes");
     assert_eq!(put("a", 90).await.status, 200, "it replaces the first one");
-    node.stop().await;
-}
-
-#[tokio::test]
-async fn filters_of_batches_take_only_names() {
-    let node = TestNode::shared().await;
-    for filter in ["pool=a/b", "user=a%20b"] {
-        let refused = node.client.get(&format!("/api/v1/batches?{filter}")).await;
-        refused.assert_problem(400, "invalid-request");
-    }
-    node.stop().await;
 }

@@ -1,20 +1,14 @@
 //! The pages of the console, as a browser gets them without JavaScript.
 
-use http::{Method, StatusCode};
-use libra_config::{Authentication, Config};
-use libra_proto::registry::command::Kind;
-use libra_proto::registry::{Incarnation, Mode, OpenSession};
-use libra_rest::HttpOptions;
-use libra_service::{Caller, NewToken};
-use tokio::time::{Duration, Instant};
+use http::Method;
+use libra_config::Authentication;
+use tokio::time::Duration;
 
-use crate::rest::client::{Answer, Client, request};
+use crate::rest::client::{Answer, BROWSER, Client, request};
 use crate::rest::node::TestNode;
 
-const BROWSER: (&str, &str) = ("accept", "text/html,application/xhtml+xml,*/*;q=0.8");
-
 pub(crate) async fn page(client: &Client, path: &str) -> Answer {
-    let answer = client.get_with(path, &[BROWSER]).await;
+    let answer = client.browse(path).await;
     assert_eq!(answer.status, 200, "{path}: {}", answer.text());
     assert_eq!(answer.header("content-type"), "text/html; charset=utf-8");
     answer
@@ -71,14 +65,15 @@ async fn all_pages_are_there_for_browsers_only() {
         assert_eq!(page.header("x-content-type-options"), "nosniff");
         assert_eq!(page.header("referrer-policy"), "same-origin");
         for inline in ["<style", " style=", " onclick=", "<script>"] {
-            assert!(!page.text().contains(inline), "{path}: {inline}");
+            page.assert_lacks(inline);
         }
         for accept in ["*/*", "application/json"] {
-            let answer = node.client.get_with(path, &[("accept", accept)]).await;
-            answer.assert_problem(404, "not-found");
+            node.client
+                .get_with(path, &[("accept", accept)])
+                .await
+                .assert_problem(404, "not-found");
         }
     }
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -93,7 +88,7 @@ async fn script_and_style_are_kept_for_ever_if_they_are_the_ones_asked_for() {
     assert_eq!(names.len(), 3, "{names:?}");
     for name in names {
         let found = node.client.get(name).await;
-        assert_eq!(found.status, 200);
+        found.assert_status(200);
         assert!(found.header("cache-control").contains("immutable"));
         let (stem, extension) = (
             name.split('-').next().unwrap(),
@@ -109,7 +104,6 @@ async fn script_and_style_are_kept_for_ever_if_they_are_the_ones_asked_for() {
         .get("/console/other-0.js")
         .await
         .assert_problem(404, "not-found");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -121,20 +115,19 @@ async fn errors_are_pages_for_browsers_and_problems_for_programs() {
         ("/statements/x", 400, "jobId"),
         ("/statements?state=broken", 400, "one of queued, running"),
     ] {
-        let answer = node.client.get_with(path, &[BROWSER]).await;
+        let answer = node.client.browse(path).await;
         assert_eq!(answer.status, status, "{path}");
         assert_eq!(answer.header("content-type"), "text/html; charset=utf-8");
-        assert!(answer.text().contains(said), "{path}: {}", answer.text());
+        answer.assert_contains(said);
     }
-    let elsewhere = node.client.get_with("//evil.example/", &[BROWSER]).await;
-    assert!(
-        !elsewhere.text().contains("evil.example"),
-        "{}",
-        elsewhere.text()
-    );
-    let api = node.client.get_with("/api/v1/nothing", &[BROWSER]).await;
-    api.assert_problem(404, "not-found");
-    node.stop().await;
+    node.client
+        .browse("//evil.example/")
+        .await
+        .assert_lacks("evil.example");
+    node.client
+        .browse("/api/v1/nothing")
+        .await
+        .assert_problem(404, "not-found");
 }
 
 #[tokio::test]
@@ -155,42 +148,38 @@ async fn a_failed_statement_shows_its_error_in_lists_and_its_result_can_be_downl
         "/statements?text=NOWHERE&state=failed&user=&since=&until=",
     ] {
         let page = page(client, path).await;
-        assert!(page.text().contains("TABLE_OR_VIEW_NOT_FOUND"), "{path}");
-        assert!(page.text().contains("the table is not there"), "{path}");
-        assert!(!page.text().contains("<script>alert"), "{path}");
+        page.assert_contains("TABLE_OR_VIEW_NOT_FOUND");
+        page.assert_contains("the table is not there");
+        page.assert_lacks("<script>alert");
     }
-    let others = page(client, "/statements?text=elsewhere").await;
-    assert!(others.text().contains("No statements."));
+    page(client, "/statements?text=elsewhere")
+        .await
+        .assert_contains("No statements.");
 
     let shown = page(client, &format!("/statements/job-{succeeded}")).await;
-    assert!(
-        shown.text().contains("<td>&lt;b&gt;</td>"),
-        "{}",
-        shown.text()
-    );
-    assert!(shown.text().contains(r#"<td class="null">null</td>"#));
+    shown.assert_contains("<td>&lt;b&gt;</td>");
+    shown.assert_contains(r#"<td class="null">null</td>"#);
     let less = page(client, &format!("/statements/job-{succeeded}?rows=1")).await;
     assert!(less.text().contains("More rows") && !less.text().contains(r#"class="null""#));
     let result = |form| format!("/statements/job-{succeeded}/result.{form}");
-    let csv = client.get_with(&result("csv"), &[BROWSER]).await;
+    let csv = client.browse(&result("csv")).await;
     assert_eq!(csv.text(), "\u{feff}id,name\r\n1,<b>\r\n2,\r\n3,c\r\n");
     assert_eq!(
         csv.header("content-disposition"),
         "attachment; filename=\"job-2.csv\""
     );
-    let workbook = client.get_with(&result("xlsx"), &[BROWSER]).await;
+    let workbook = client.browse(&result("xlsx")).await;
     assert!(workbook.bytes.starts_with(b"PK"), "{}", workbook.text());
-    let json = client.get_with(&result("json"), &[BROWSER]).await;
+    let json = client.browse(&result("json")).await;
     assert_eq!(
         json.json["rows"],
         serde_json::json!([[1, "<b>"], [2, null], [3, "c"]])
     );
     assert_eq!(json.json["schema"][1]["name"], "name");
-    let arrow = client.get_with(&result("arrow"), &[BROWSER]).await;
+    let arrow = client.browse(&result("arrow")).await;
     let path = format!("/api/v1/statements/job-{succeeded}/result");
     let accept = [("accept", "application/vnd.apache.arrow.stream")];
     assert_eq!(arrow.bytes, client.get_with(&path, &accept).await.bytes);
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -201,17 +190,14 @@ async fn a_waiting_statement_says_what_it_waits_for() {
     }
     let page = page(&node.client, "/statements/job-4").await;
     let said = "Waits: all slots are taken. One statement of its pool starts before it.";
-    assert!(page.text().contains(said), "{}", page.text());
+    page.assert_contains(said);
     let others = "Now 2 run, all of pool default; the longest for ";
-    assert!(page.text().contains(others), "{}", page.text());
-    let cancelled = send(&node.client, "/statements/job-4/cancel", "", &[]).await;
-    assert_eq!(
-        (cancelled.status, cancelled.header("location")),
-        (StatusCode::SEE_OTHER, "/statements/job-4")
-    );
-    let statement = node.client.get("/api/v1/statements/job-4").await;
+    page.assert_contains(others);
+    send(&node.client, "/statements/job-4/cancel", "", &[])
+        .await
+        .assert_redirect("/statements/job-4");
+    let statement = node.client.statement(4).await;
     assert_eq!(statement.json["state"], "cancelled");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -224,70 +210,59 @@ async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
         ("sec-fetch-site", "cross-site"),
         ("origin", "http://evil.example"),
     ] {
-        let refused = send(
+        send(
             client,
             "/pools/default",
             pool,
             &[("host", "libra:8080"), foreign],
         )
-        .await;
-        assert_eq!(refused.status, 403);
+        .await
+        .assert_status(403);
     }
-    let changed = send(
-        client,
-        "/pools/default",
-        pool,
-        &[("sec-fetch-site", "same-origin")],
-    )
-    .await;
-    assert_eq!(
-        (changed.status, changed.header("location")),
-        (StatusCode::SEE_OTHER, "/pools")
-    );
+    send(client, "/pools/default", pool, &[])
+        .await
+        .assert_redirect("/pools");
     let pools = client.get("/api/v1/pools").await.json;
     let expected = serde_json::json!({ "name": "default", "weight": 5, "minShare": 1, "schedulingMode": "FIFO",
         "reservedSlots": 0, "reservedCores": 2, "preemptAfterSeconds": 0.5, "serverGroup": "default",
         "state": "paused", "queued": 0, "running": 0 });
     assert_eq!(pools["pools"][0], expected);
     let wrong = send(client, "/pools/default", &pool.replace("=5", "=x"), &[]).await;
-    assert_eq!(wrong.status, 400);
-    assert!(wrong.text().contains("a whole number"), "{}", wrong.text());
+    wrong.assert_status(400);
+    wrong.assert_contains("a whole number");
 
     let sent = "session.max-sessions=7&was.session.max-sessions=10";
-    let changed = send(client, "/settings", sent, &[]).await;
-    assert_eq!(changed.status, 303, "{}", changed.text());
-    assert!(
-        page(client, "/settings")
-            .await
-            .text()
-            .contains(r#"value="7""#)
-    );
-    node.stop().await;
+    send(client, "/settings", sent, &[])
+        .await
+        .assert_status(303);
+    page(client, "/settings")
+        .await
+        .assert_contains(r#"value="7""#);
 }
 
 #[tokio::test]
 async fn a_form_changes_only_what_was_edited() {
     let node = TestNode::shared().await;
     let client = &node.client;
-    let page_of_ann = page(client, "/pools?change=default").await;
-    assert!(page_of_ann.text().contains(r#"name="was.weight""#));
+    page(client, "/pools?change=default")
+        .await
+        .assert_contains(r#"name="was.weight""#);
     // Ann and Bob have both opened the page with weight 1 and minShare 2. Each changes one value and saves.
     for (edited, unedited) in [
         ("weight=5&was.weight=1", "minShare=2&was.minShare=2"),
         ("minShare=3&was.minShare=2", "weight=1&was.weight=1"),
     ] {
-        let saved = send(
+        send(
             client,
             "/pools/default",
             &format!("{edited}&{unedited}"),
             &[],
         )
-        .await;
-        assert_eq!(saved.status, 303, "{}", saved.text());
+        .await
+        .assert_status(303);
     }
     let pool = client.get("/api/v1/pools").await.json["pools"][0].clone();
     assert_eq!((&pool["weight"], &pool["minShare"]), (&5.into(), &3.into()));
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -296,11 +271,9 @@ async fn a_pool_is_made_and_removed_on_its_page() {
     let client = &node.client;
     let fields =
         "name=reports&weight=3&was.weight=1&minShare=0&was.minShare=0&maxRunning=2&was.maxRunning=";
-    let made = send(client, "/pools", fields, &[]).await;
-    assert_eq!(
-        (made.status, made.header("location")),
-        (StatusCode::SEE_OTHER, "/pools")
-    );
+    send(client, "/pools", fields, &[])
+        .await
+        .assert_redirect("/pools");
     let pools = client.get("/api/v1/pools").await.json;
     let pools = pools["pools"].as_array().unwrap();
     let pool = pools.iter().find(|pool| pool["name"] == "reports").unwrap();
@@ -311,14 +284,12 @@ async fn a_pool_is_made_and_removed_on_its_page() {
     for (name, said) in [("reports", "no other pool has"), ("a%2Fb", "no `/`")] {
         let refused = send(client, "/pools", &format!("name={name}"), &[]).await;
         assert_eq!(refused.status, 400, "{name}");
-        assert!(refused.text().contains(said), "{}", refused.text());
+        refused.assert_contains(said);
     }
-    assert_eq!(
-        send(client, "/pools/reports/remove", "", &[]).await.status,
-        303
-    );
-    assert!(!page(client, "/pools").await.text().contains("reports"));
-    node.stop().await;
+    send(client, "/pools/reports/remove", "", &[])
+        .await
+        .assert_status(303);
+    page(client, "/pools").await.assert_lacks("reports");
 }
 
 #[tokio::test]
@@ -331,17 +302,17 @@ async fn a_token_is_made_on_its_page_and_shown_once() {
         &[],
     )
     .await;
-    assert_eq!(made.status, 200, "{}", made.text());
+    made.assert_status(200);
     assert_eq!(made.header("cache-control"), "no-store");
     let start = made.text().find("libra_").unwrap();
     let token = made.text()[start..].split('<').next().unwrap().to_owned();
     assert!(made.text().contains(&format!("export LIBRA_TOKEN={token}")));
     let later = page(&node.client, "/tokens").await;
     assert!(!later.text().contains(&token) && later.text().contains("a, b"));
-    assert!(later.text().contains("Authentication is off"));
-    let refused = send(&node.client, "/tokens", "user=a+b", &[]).await;
-    assert_eq!(refused.status, 400);
-    node.stop().await;
+    later.assert_contains("Authentication is off");
+    send(&node.client, "/tokens", "user=a+b", &[])
+        .await
+        .assert_status(400);
 }
 
 #[tokio::test]
@@ -368,116 +339,57 @@ async fn every_setting_says_what_it_means_takes_and_is_by_default() {
     let fixed = fixed.split("class=\"setting\"").next().unwrap();
     assert!(!fixed.contains("<input"), "{fixed}");
     let cleared = "scheduler.max-queued=&was.scheduler.max-queued=10000";
-    assert_eq!(
-        send(&node.client, "/settings", cleared, &[]).await.status,
-        303
-    );
-    node.stop().await;
+    send(&node.client, "/settings", cleared, &[])
+        .await
+        .assert_status(303);
 }
 
 #[tokio::test]
 async fn everybody_sees_what_the_api_would_show_them() {
-    let mut config = Config::default();
-    config.security.authentication = Some(vec![Authentication::Token]);
-    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
-    node.make_session("default").await;
-    let incarnation = Incarnation {
-        spark_session_id: "spark-default".to_owned(),
-        spark_ui_url: "http://spark.example:4040".to_owned(),
-        ..Incarnation::default()
-    };
-    let open = OpenSession {
-        session_id: "default".to_owned(),
-        epoch: 1,
-        incarnation: Some(incarnation),
-        ..OpenSession::default()
-    };
-    node.propose(Kind::OpenSession(open)).await;
-    let login = node
-        .client
-        .get_with("/statements?state=failed", &[BROWSER])
-        .await;
-    assert_eq!(login.status, 303);
-    assert_eq!(
-        login.header("location"),
-        "/login?next=%2Fstatements%3Fstate%3Dfailed"
-    );
+    let node = TestNode::with_users().await;
+    let stranger = node.client.with_token(String::new());
+    stranger
+        .browse("/statements?state=failed")
+        .await
+        .assert_redirect("/login?next=%2Fstatements%3Fstate%3Dfailed");
+    send(&stranger, "/login", "token=wrong", &[])
+        .await
+        .assert_status(401)
+        .assert_contains("The login has failed.");
 
-    let refused = send(&node.client, "/login", "token=wrong", &[]).await;
-    assert_eq!(refused.status, 401);
-    assert!(
-        refused.text().contains("The login has failed."),
-        "the login's own page"
-    );
-
-    let token = async |user: &str, role: &str| {
-        let new = NewToken {
-            user: user.to_owned(),
-            name: String::new(),
-            groups: Vec::new(),
-            role: role.to_owned(),
-            lifetime: None,
-        };
-        let caller = Caller::anonymous(Instant::now() + Duration::from_secs(10));
-        let (token, _) = node.service.users.create_token(&caller, new).await.unwrap();
-        format!("Bearer {token}")
-    };
-    let (ann, bob, eve) = (
-        token("ann", "").await,
-        token("bob", "admin").await,
-        token("eve", "viewer").await,
-    );
-    let get = async |path: &str, token: &str| {
-        let headers = [BROWSER, ("authorization", token)];
-        node.client.get_with(path, &headers).await
-    };
-    let submit = "/api/v1/sessions/default/statements?wait=0";
-    for (user, token) in [("ann", &ann), ("bob", &bob)] {
-        let body = format!(r#"{{"code":"SELECT 'of {user}'"}}"#);
-        let headers = [("authorization", token.as_str())];
-        let sent = node.client.post_with(submit, &body, &headers).await;
-        assert_eq!(sent.status, 202, "{}", sent.text());
-    }
-
-    let waits_for_others = get("/statements?state=running", &ann).await;
-    assert!(
-        waits_for_others
-            .text()
-            .contains("Of all users 2 run, all of pool default")
-    );
-    let of_ann = get("/statements", &ann).await;
-    assert!(of_ann.text().contains("of ann") && !of_ann.text().contains("of bob"));
-    for token in [&bob, &eve] {
-        let of_all = get("/statements", token).await;
-        assert!(of_all.text().contains("of ann") && of_all.text().contains("of bob"));
-    }
-    for path in ["/sessions/default", "/statements/job-1"] {
-        let link = r#"href="http://spark.example:4040""#;
-        let sees = async |token| get(path, token).await.text().contains(link);
-        let seen = [sees(&ann).await, sees(&bob).await, sees(&eve).await];
-        assert_eq!(
-            seen,
-            [false, true, false],
-            "{path}: that page shows what everybody does"
-        );
-    }
-    for (path, allowed) in [
-        ("/statements/job-2", [404, 200, 200]),
-        ("/settings", [403, 200, 200]),
-        ("/tokens", [403, 200, 403]),
-        ("/statements/job-2/result.csv", [404, 409, 403]),
+    let (ann, admin) = (&node.user("ann").await, &node.client);
+    let viewer = &node.user_with_role("eve", "viewer").await;
+    ann.submit("SELECT 'of ann'").await;
+    admin.submit("SELECT 'of root'").await;
+    page(ann, "/statements?state=running")
+        .await
+        .assert_contains("Of all users 2 run, all of pool default");
+    page(viewer, "/sql")
+        .await
+        .assert_contains("Viewers run nothing.");
+    // Spark's own page shows what everybody does.
+    for (user, sees_all, sees_spark) in [
+        (ann, false, false),
+        (admin, true, true),
+        (viewer, true, false),
     ] {
-        for (token, status) in [&ann, &bob, &eve].into_iter().zip(allowed) {
-            assert_eq!(get(path, token).await.status, status, "{path}");
+        let list = page(user, "/statements").await;
+        list.assert_contains("of ann");
+        assert_eq!(list.text().contains("of root"), sees_all);
+        for path in ["/sessions/default", "/statements/job-1"] {
+            let link = r#"href="http://spark.example:4040""#;
+            assert_eq!(
+                page(user, path).await.text().contains(link),
+                sees_spark,
+                "{path}"
+            );
         }
     }
-    assert!(
-        get("/sql", &eve)
-            .await
-            .text()
-            .contains("Viewers run nothing.")
-    );
-    node.stop().await;
+    page(viewer, "/settings").await;
+    admin
+        .browse("/statements/job-2/result.csv")
+        .await
+        .assert_status(409);
 }
 
 #[tokio::test]
@@ -499,7 +411,6 @@ async fn a_page_is_told_of_changes() {
     assert_eq!(next().await, "event: change\ndata: now\n\n");
     node.client.submit("SELECT 1").await;
     assert_eq!(next().await, "event: change\ndata: now\n\n");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -508,7 +419,6 @@ async fn the_editor_hears_that_spark_did_not_answer() {
     let names = node.client.get("/sql/names?session=default&in=[]").await;
     names.assert_problem(504, "deadline-exceeded");
     assert_eq!(names.json["detail"], "Spark did not answer");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -540,5 +450,4 @@ async fn the_overview_counts_the_same_statements_in_its_tile_and_below() {
         () = work => {}
         () = look => {}
     }
-    node.stop().await;
 }

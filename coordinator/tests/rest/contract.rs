@@ -21,6 +21,7 @@ async fn methods_are_named_head_is_get_and_options_has_no_body() {
         ("/api/v1/statements", "GET, HEAD, OPTIONS"),
         ("/api/v1/statements/job-1", "GET, HEAD, OPTIONS"),
         ("/api/v1/statements/job-1/cancel", "POST, OPTIONS"),
+        ("/api/v1/statements/job-1/result", "GET, HEAD, OPTIONS"),
         ("/api/v1/pools", "GET, HEAD, OPTIONS"),
         ("/api/v1/pools/x", "PUT, PATCH, DELETE, OPTIONS"),
         ("/api/v1/cluster", "GET, HEAD, OPTIONS"),
@@ -49,7 +50,7 @@ async fn methods_are_named_head_is_get_and_options_has_no_body() {
     let head = client
         .send(request(Method::HEAD, "/api/v1/pools", &[], ""))
         .await;
-    assert_eq!(head.status, 200);
+    head.assert_status(200);
     assert!(head.bytes.is_empty());
     assert_eq!(head.header("content-length"), get.bytes.len().to_string());
     let missing = client
@@ -60,7 +61,6 @@ async fn methods_are_named_head_is_get_and_options_has_no_body() {
         .send(request(Method::OPTIONS, "/nowhere", &[], ""))
         .await
         .assert_problem(404, "not-found");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -73,13 +73,11 @@ async fn request_ids_are_taken_over_or_made() {
     assert_eq!(taken.header("x-request-id"), "abc-1");
     let made = client.get("/nowhere").await;
     assert_eq!(made.header("x-request-id").len(), 36);
-    assert_eq!(made.json["requestId"], made.header("x-request-id"));
-    assert_eq!(made.json["instance"], "/nowhere");
+    made.assert_has(json!({ "requestId": made.header("x-request-id"), "instance": "/nowhere" }));
     let unfit = client
         .get_with("/nowhere", &[("x-request-id", "a b")])
         .await;
     assert_ne!(unfit.header("x-request-id"), "a b");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -104,7 +102,7 @@ async fn browsers_of_other_origins_are_let_in_only_where_configured() {
         .client
         .send(request(Method::OPTIONS, "/api/v1/sessions", &origin, ""))
         .await;
-    assert_eq!(preflight.status, 204);
+    preflight.assert_status(204);
     assert_eq!(
         preflight.header("access-control-allow-origin"),
         "https://a.example"
@@ -117,5 +115,4 @@ async fn browsers_of_other_origins_are_let_in_only_where_configured() {
     let other = [("origin", "https://b.example")];
     let refused = open.client.get_with("/api/v1/pools", &other).await;
     assert_eq!(refused.header("access-control-allow-origin"), "");
-    open.stop().await;
 }

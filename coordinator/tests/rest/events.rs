@@ -32,11 +32,12 @@ struct Event {
 }
 
 impl Stream {
-    async fn open(node: &TestNode, last: Option<&str>) -> Self {
+    async fn open(node: &TestNode, job: u64, last: Option<&str>) -> Self {
         let headers: Vec<_> = last.into_iter().map(|id| ("last-event-id", id)).collect();
+        let path = EVENTS.replace("job-1", &format!("job-{job}"));
         let response = node
             .client
-            .open(request(Method::GET, EVENTS, &headers, ""))
+            .open(request(Method::GET, &path, &headers, ""))
             .await;
         assert_eq!(response.status(), 200);
         let headers = response.headers();
@@ -93,7 +94,7 @@ impl Stream {
 async fn a_statement_is_followed_to_its_end() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
-    let mut stream = Stream::open(&node, None).await;
+    let mut stream = Stream::open(&node, 1, None).await;
     stream.expect("state", "running").await;
     node.live.progress(JobId(1), 3, 8);
     let progress = stream.expect("progress", "running").await;
@@ -106,29 +107,26 @@ async fn a_statement_is_followed_to_its_end() {
     let end = stream.expect("end", "succeeded").await;
     assert!(stream.event().await.is_none(), "the stream ends");
 
-    let mut from_progress = Stream::open(&node, Some(&progress.id)).await;
+    let mut from_progress = Stream::open(&node, 1, Some(&progress.id)).await;
     from_progress.expect("state", "succeeded").await;
     from_progress.expect("end", "succeeded").await;
-    let mut from_state = Stream::open(&node, Some(&ended.id)).await;
+    let mut from_state = Stream::open(&node, 1, Some(&ended.id)).await;
     from_state.expect("end", "succeeded").await;
     let headers = [("last-event-id", end.id.as_str())];
     let over = node.client.get_with(EVENTS, &headers).await;
     assert_eq!(over.status, 204, "a browser does not come again");
-    let bad = node
-        .client
+    node.client
         .get_with(EVENTS, &[("last-event-id", "x")])
-        .await;
-    bad.assert_problem(400, "invalid-request");
+        .await
+        .assert_problem(400, "invalid-request");
     node.client
         .get("/api/v1/statements/job-9/events")
         .await
         .assert_problem(404, "statement-not-found");
-    let json = node
-        .client
+    node.client
         .get_with(EVENTS, &[("accept", "application/json")])
-        .await;
-    json.assert_problem(406, "not-acceptable");
-    node.stop().await;
+        .await
+        .assert_problem(406, "not-acceptable");
 }
 
 #[tokio::test]
@@ -137,7 +135,7 @@ async fn a_reset_is_told_and_a_drained_node_lets_go() {
     node.client.submit("SELECT 1").await;
     node.client.submit("SELECT 2").await;
     node.client.submit("SELECT 3").await;
-    let mut stream = Stream::open(&node, None).await;
+    let mut stream = Stream::open(&node, 1, None).await;
     stream.expect("state", "running").await;
     node.reset_session("default").await;
     stream.expect("session-reset", "failed").await;
@@ -145,16 +143,10 @@ async fn a_reset_is_told_and_a_drained_node_lets_go() {
     assert_eq!(ended.data["error"]["errorClass"], "LIBRA_OUTCOME_UNKNOWN");
     stream.expect("end", "failed").await;
     node.client.submit("SELECT 4").await;
-    let other = "/api/v1/statements/job-4/events";
-    let response = node.client.open(request(Method::GET, other, &[], "")).await;
-    let mut stream = Stream {
-        body: response.into_body(),
-        text: String::new(),
-    };
+    let mut stream = Stream::open(&node, 4, None).await;
     stream.expect("state", "queued").await;
     node.service.drain();
     assert!(stream.event().await.is_none());
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -164,14 +156,8 @@ async fn silence_is_broken_by_comments() {
         ..HttpOptions::default()
     };
     let node = TestNode::start(Mode::Isolated, options).await;
-    node.client
-        .post(
-            "/api/v1/sessions/default/statements?wait=0",
-            r#"{"code":"a"}"#,
-        )
-        .await;
-    let mut stream = Stream::open(&node, None).await;
+    node.client.query_in("default").await;
+    let mut stream = Stream::open(&node, 1, None).await;
     stream.expect("state", "queued").await;
     assert!(stream.block().await.unwrap().starts_with(':'));
-    node.stop().await;
 }

@@ -2,14 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::rest::client::SUBMIT;
 use crate::rest::node::TestNode;
-
-const STATEMENTS: &str = "/api/v1/sessions/default/statements?wait=0";
-
-fn ids(list: &Value) -> Vec<&str> {
-    let statements = list["statements"].as_array().unwrap().iter();
-    statements.map(|it| it["jobId"].as_str().unwrap()).collect()
-}
 
 /// A node with two ended statements in the history, and a running one in the registry.
 async fn node() -> TestNode {
@@ -21,7 +15,7 @@ async fn node() -> TestNode {
     ] {
         let body = json!({ "code": code, "user": user, "tags": [format!("of-{user}"), "all"] })
             .to_string();
-        assert_eq!(node.client.post(STATEMENTS, &body).await.status, 202);
+        node.client.post(SUBMIT, &body).await.assert_status(202);
     }
     node.succeed_with(1, &[(&[1], &[Some("a")])]).await;
     node.fail(2).await;
@@ -36,9 +30,8 @@ async fn a_statement_is_found_after_its_result_has_gone() {
         .client
         .get("/api/v1/statements/job-1?wait=1&rows=5")
         .await;
-    assert_eq!(found.status, 200, "{}", found.text());
-    assert_eq!(found.json["code"], "SELECT * FROM orders");
-    assert_eq!(found.json["tags"], json!(["of-ann", "all"]));
+    found.assert_status(200);
+    found.assert_has(json!({ "code": "SELECT * FROM orders", "tags": ["of-ann", "all"] }));
     assert_eq!(found.json["result"]["rowCount"], 1);
     assert_eq!(found.json["result"]["rows"], json!([]));
     node.client
@@ -49,13 +42,10 @@ async fn a_statement_is_found_after_its_result_has_gone() {
         .get("/api/v1/statements/job-2/result")
         .await
         .assert_problem(409, "statement-failed");
-    let cancelled = node
-        .client
-        .post("/api/v1/statements/job-1/cancel", "")
-        .await;
+    let cancelled = node.client.cancel(1).await;
     assert_eq!(cancelled.json["state"], "succeeded", "unchanged");
     node.client
-        .get("/api/v1/statements/job-9")
+        .statement(9)
         .await
         .assert_problem(404, "statement-not-found");
 }
@@ -79,12 +69,14 @@ async fn lists_go_on_from_the_registry_into_the_history() {
         ("?longer-than-ms=3600000", &[]),
     ] {
         let list = node.client.get(&format!("/api/v1/statements{query}")).await;
-        assert_eq!(ids(&list.json), expected, "{query}: {}", list.text());
+        assert_eq!(list.each("statements", "jobId"), json!(expected), "{query}");
     }
     let first = node.client.get("/api/v1/statements?limit=1").await.json;
     assert_eq!(first["next"], "job-3");
-    let refused = node.client.get("/api/v1/statements?since=soon").await;
-    refused.assert_problem(400, "invalid-request");
+    node.client
+        .get("/api/v1/statements?since=soon")
+        .await
+        .assert_problem(400, "invalid-request");
 }
 
 #[tokio::test]
@@ -95,9 +87,12 @@ async fn a_list_shows_one_moment_whatever_ends_meanwhile() {
     // that.
     node.write_history(3, later).await;
     node.write_history(4, later).await;
-    let list = node.client.get("/api/v1/statements").await.json;
-    assert_eq!(ids(&list), ["job-3", "job-2", "job-1"]);
-    assert_eq!(list["statements"][0]["state"], "queued");
+    let list = node.client.get("/api/v1/statements").await;
+    assert_eq!(
+        list.each("statements", "jobId"),
+        json!(["job-3", "job-2", "job-1"])
+    );
+    assert_eq!(list.json["statements"][0]["state"], "queued");
 }
 
 #[tokio::test]
@@ -121,25 +116,8 @@ async fn an_export_has_a_line_for_each_statement() {
 async fn the_list_of_a_session_has_no_others() {
     let node = TestNode::isolated().await;
     for session in ["a", "b"] {
-        let path = format!("/api/v1/sessions/{session}/statements?wait=0");
-        let accepted = node.client.post(&path, r#"{"code": "SELECT 1"}"#).await;
-        assert_eq!(accepted.status, 202, "{}", accepted.text());
+        node.client.query_in(session).await.assert_status(202);
     }
     let list = node.client.get("/api/v1/sessions/a/statements").await;
-    assert_eq!(ids(&list.json), ["job-1"]);
-}
-
-#[tokio::test]
-async fn tags_are_few_and_short() {
-    let node = TestNode::shared().await;
-    for tags in [
-        vec![String::new()],
-        vec!["x".repeat(65)],
-        vec!["x".to_owned(); 17],
-    ] {
-        let body = json!({ "code": "SELECT 1", "tags": tags }).to_string();
-        let refused = node.client.post(STATEMENTS, &body).await;
-        refused.assert_problem(400, "invalid-request");
-        assert_eq!(refused.json["errors"][0]["field"], "tags");
-    }
+    assert_eq!(list.each("statements", "jobId"), json!(["job-1"]));
 }

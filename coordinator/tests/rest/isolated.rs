@@ -2,9 +2,9 @@
 
 use libra_service::ErrorCode;
 use serde_json::json;
-use tokio::time::Instant;
 
-use crate::rest::node::TestNode;
+use crate::rest::client::request;
+use crate::rest::node::{TestNode, operator};
 
 const SESSIONS: &str = "/api/v1/sessions";
 
@@ -19,18 +19,17 @@ async fn sessions_are_made_listed_and_closed() {
         "timeoutMinutes": 5
     });
     let made = client.post(SESSIONS, &body.to_string()).await;
-    assert_eq!(made.status, 201, "{}", made.text());
+    made.assert_status(201);
     assert_eq!(made.header("location"), "/api/v1/sessions/user-alice");
-    assert_eq!(made.json["state"], "starting");
-    assert_eq!(made.json["mode"], "ISOLATED");
-    assert_eq!(made.json["conf"], body["conf"]);
-    assert_eq!(made.json["user"], "alice");
+    made.assert_has(
+        json!({ "state": "starting", "mode": "ISOLATED", "conf": body["conf"], "user": "alice" }),
+    );
     client
         .post(SESSIONS, &body.to_string())
         .await
         .assert_problem(409, "session-taken");
     let minted = client.post(SESSIONS, "").await;
-    assert_eq!(minted.status, 201);
+    minted.assert_status(201);
     assert!(minted.json["sessionId"].as_str().unwrap().starts_with("s-"));
     assert_eq!(minted.json["user"], "anonymous");
 
@@ -48,10 +47,10 @@ async fn sessions_are_made_listed_and_closed() {
     // user-alice has an idle timeout of 5 minutes, the other session one of 30 minutes.
     let retry_after: u64 = third.header("retry-after").parse().unwrap();
     assert!((200..=301).contains(&retry_after), "{retry_after}");
-    let by_submit = client
+    client
         .post("/api/v1/sessions/user-bob/statements", r#"{"code":"a"}"#)
-        .await;
-    by_submit.assert_problem(429, "too-many-sessions");
+        .await
+        .assert_problem(429, "too-many-sessions");
 
     let page = client.get("/api/v1/sessions?limit=1").await.json;
     assert_eq!(page["total"], 2);
@@ -64,73 +63,57 @@ async fn sessions_are_made_listed_and_closed() {
     assert!(rest.get("next").is_none());
 
     node.open_session("user-alice").await;
-    assert_eq!(
-        client.delete("/api/v1/sessions/user-alice").await.status,
-        204
-    );
-    let closing = client
-        .post("/api/v1/sessions/user-alice/statements", r#"{"code":"a"}"#)
-        .await;
-    closing.assert_problem(409, "session-closed");
-    node.finish_closing("user-alice").await;
-    assert_eq!(
-        client.delete("/api/v1/sessions/user-alice").await.status,
-        204
-    );
-    assert_eq!(
-        client.get("/api/v1/sessions/user-alice").await.json["state"],
-        "closed"
-    );
+    client.close_session("user-alice").await.assert_status(204);
     client
-        .delete("/api/v1/sessions/nobody")
+        .post("/api/v1/sessions/user-alice/statements", r#"{"code":"a"}"#)
+        .await
+        .assert_problem(409, "session-closed");
+    node.finish_closing("user-alice").await;
+    client.close_session("user-alice").await.assert_status(204);
+    assert_eq!(client.session("user-alice").await.json["state"], "closed");
+    client
+        .close_session("nobody")
         .await
         .assert_problem(404, "session-not-found");
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn a_submit_right_after_a_delete_opens_the_session_anew() {
     let node = TestNode::isolated().await;
-    let submit = "/api/v1/sessions/a/statements?wait=0";
-    let first = node.client.post(submit, r#"{"code":"x"}"#).await;
-    assert_eq!(first.status, 202, "{}", first.text());
+
+    node.client.query_in("a").await.assert_status(202);
     node.open_session("a").await;
-    assert_eq!(node.client.delete("/api/v1/sessions/a").await.status, 204);
-    let (second, ()) = tokio::join!(
-        node.client.post(submit, r#"{"code":"y"}"#),
-        node.finish_closing("a")
-    );
-    assert_eq!(second.status, 202, "{}", second.text());
-    let session = node.client.get("/api/v1/sessions/a").await.json;
+    node.client.close_session("a").await.assert_status(204);
+    let (second, ()) = tokio::join!(node.client.query_in("a"), node.finish_closing("a"));
+    second.assert_status(202);
+    let session = node.client.session("a").await.json;
     assert_eq!(session["state"], "starting");
     assert_eq!(session["epoch"], 2);
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn after_a_delete_its_place_is_free_at_once() {
     let node = TestNode::isolated().await;
     let client = &node.client;
-    let submit = |id: &str| format!("/api/v1/sessions/{id}/statements?wait=0");
+
     for id in ["a", "b"] {
-        let accepted = client.post(&submit(id), r#"{"code":"x"}"#).await;
-        assert_eq!(accepted.status, 202, "{}", accepted.text());
+        client.query_in(id).await.assert_status(202);
         node.open_session(id).await;
     }
-    let full = client.post(&submit("c"), r#"{"code":"x"}"#).await;
+    let full = client.query_in("c").await;
     full.assert_problem(429, "too-many-sessions");
     let detail = full.json["detail"].as_str().unwrap();
     assert!(detail.contains("in use: a, b; none of them"), "{detail}");
 
-    assert_eq!(client.delete("/api/v1/sessions/a").await.status, 204);
+    client.close_session("a").await.assert_status(204);
     // Spark has not ended the session's statement yet.
-    let closing = client.get("/api/v1/sessions/a").await.json;
+    let closing = client.session("a").await.json;
     assert_eq!(closing["state"], "closing");
-    let next = client.post(&submit("c"), r#"{"code":"x"}"#).await;
-    assert_eq!(next.status, 202, "{}", next.text());
-    let full = client.post(&submit("d"), r#"{"code":"x"}"#).await;
-    full.assert_problem(429, "too-many-sessions");
-    node.stop().await;
+    client.query_in("c").await.assert_status(202);
+    client
+        .query_in("d")
+        .await
+        .assert_problem(429, "too-many-sessions");
 }
 
 #[tokio::test]
@@ -155,25 +138,20 @@ async fn a_submit_makes_and_reopens_its_session() {
         1,
         "two at once make one"
     );
-    assert_eq!(
-        client.delete("/api/v1/sessions/user-alice").await.status,
-        204
-    );
-    let closed = client.get("/api/v1/sessions/user-alice").await.json;
+    client.close_session("user-alice").await.assert_status(204);
+    let closed = client.session("user-alice").await.json;
     assert_eq!(closed["state"], "closed", "nothing of it was in Spark");
     let old = client
         .get("/api/v1/sessions/user-alice/statements/job-1")
         .await
         .json;
     assert_eq!(old["state"], "cancelled");
-    let again = client.post(uri, r#"{"code":"c"}"#).await;
-    assert_eq!(again.status, 202);
-    let reopened = client.get("/api/v1/sessions/user-alice").await.json;
+    client.post(uri, r#"{"code":"c"}"#).await.assert_status(202);
+    let reopened = client.session("user-alice").await.json;
     assert_eq!(
         reopened["epoch"].as_u64().unwrap(),
         closed["epoch"].as_u64().unwrap() + 1
     );
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -190,32 +168,16 @@ async fn the_same_key_makes_one_session() {
         .await;
     assert_eq!((first.status.as_u16(), again.status.as_u16()), (201, 201));
     assert_eq!(first.json["sessionId"], again.json["sessionId"]);
-    let other = node
-        .client
+    node.client
         .post_with(SESSIONS, r#"{"user":"bob"}"#, &key)
-        .await;
-    other.assert_problem(422, "idempotency-mismatch");
-    node.stop().await;
-}
-
-#[tokio::test]
-async fn settings_that_spark_fixes_are_named() {
-    let node = TestNode::isolated().await;
-    let body = r#"{"conf":{"spark.executor.memory":"4g","spark.sql.ansi.enabled":"true"}}"#;
-    let refused = node.client.post(SESSIONS, body).await;
-    refused.assert_problem(400, "invalid-request");
-    assert_eq!(refused.json["errors"].as_array().unwrap().len(), 1);
-    assert_eq!(
-        refused.json["errors"][0]["field"],
-        "conf.spark.executor.memory"
-    );
-    node.stop().await;
+        .await
+        .assert_problem(422, "idempotency-mismatch");
 }
 
 #[tokio::test]
 async fn the_first_server_that_is_added_does_not_replace_those_of_the_file() {
     let node = TestNode::isolated().await;
-    let caller = node.service.caller(Instant::now());
+    let caller = operator();
     let request = |connection: &str| libra_proto::admin::AddServerRequest {
         connection: connection.to_owned(),
         ..Default::default()

@@ -7,11 +7,10 @@ use http::{Method, Request};
 use libra_config::Config;
 use libra_proto::registry::Mode;
 use libra_rest::HttpOptions;
+use serde_json::json;
 
-use crate::rest::client::request;
+use crate::rest::client::{SUBMIT, request};
 use crate::rest::node::TestNode;
-
-const STATEMENTS: &str = "/api/v1/sessions/default/statements?wait=0";
 
 #[tokio::test]
 async fn queue_and_texts_are_bounded() {
@@ -19,20 +18,23 @@ async fn queue_and_texts_are_bounded() {
     for _ in 0..5 {
         node.client.submit("SELECT 1").await;
     }
-    let full = node.client.post(STATEMENTS, r#"{"code":"a"}"#).await;
+    let full = node.client.post(SUBMIT, r#"{"code":"a"}"#).await;
     full.assert_problem(429, "queue-full");
     assert_eq!(
         full.json["errors"][0]["field"],
         "libra.scheduler.max-queued"
     );
+    let told = json!([full.json["detail"], full.json["errors"][0]["allowed"]]);
+    assert!(told.to_string().contains('3'), "the limit is named: {told}");
     let long = format!(r#"{{"code":"{}","pool":"interactive"}}"#, "x".repeat(1_000));
-    let bytes = node.client.post(STATEMENTS, &long).await;
-    bytes.assert_problem(429, "queued-bytes");
+    node.client
+        .post(SUBMIT, &long)
+        .await
+        .assert_problem(429, "queued-bytes");
     let too_long = format!(r#"{{"code":"{}"}}"#, "x".repeat(1_001));
-    let code = node.client.post(STATEMENTS, &too_long).await;
+    let code = node.client.post(SUBMIT, &too_long).await;
     code.assert_problem(413, "code-too-large");
     assert_eq!(code.json["errors"][0]["field"], "code");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -58,12 +60,13 @@ async fn a_statement_as_long_as_allowed_is_accepted_however_its_body_is_escaped(
         assert_eq!(accepted.status, 202, "{text:?}: {}", accepted.text());
         let job = accepted.json["jobId"].as_str().unwrap();
         let cancel = format!("/api/v1/statements/{job}/cancel");
-        assert_eq!(node.client.post(&cancel, "").await.status, 200);
+        node.client.post(&cancel, "").await.assert_status(200);
     }
     let spaces = format!(r#"{{"code":"x"{}}}"#, " ".repeat(1_100));
-    let refused = node.client.post(uri, &spaces).await;
-    refused.assert_problem(413, "body-too-large");
-    node.stop().await;
+    node.client
+        .post(uri, &spaces)
+        .await
+        .assert_problem(413, "body-too-large");
 }
 
 #[tokio::test]
@@ -71,14 +74,14 @@ async fn a_body_without_a_content_type_is_taken_if_it_is_json() {
     let node = TestNode::shared().await;
     for headers in [&[][..], &[("user-agent", "curl/8")]] {
         let body = r#"{"code":"SELECT 1"}"#;
-        let untyped = request(Method::POST, STATEMENTS, headers, body);
-        let answer = node.client.send(untyped).await;
-        assert_eq!(answer.status, 202, "{}", answer.text());
+        let untyped = request(Method::POST, SUBMIT, headers, body);
+        node.client.send(untyped).await.assert_status(202);
     }
-    let wrong = request(Method::POST, STATEMENTS, &[], r#"{"cod":"SELECT 1"}"#);
-    let wrong = node.client.send(wrong).await;
-    wrong.assert_problem(400, "invalid-request");
-    node.stop().await;
+    let wrong = request(Method::POST, SUBMIT, &[], r#"{"cod":"SELECT 1"}"#);
+    node.client
+        .send(wrong)
+        .await
+        .assert_problem(400, "invalid-request");
 }
 
 #[tokio::test]
@@ -110,32 +113,20 @@ async fn bodies_headers_uris_and_streams_are_bounded() {
         .await
         .assert_problem(413, "body-too-large");
     let header = "x".repeat(1_000);
-    let headers = client
+    client
         .get_with("/api/v1/sessions", &[("x-long", &header)])
-        .await;
-    headers.assert_problem(431, "headers-too-large");
+        .await
+        .assert_problem(431, "headers-too-large");
     let uri = format!("/api/v1/sessions?after={}", "x".repeat(9_000));
     client.get(&uri).await.assert_problem(414, "uri-too-long");
-    let submitted = client
-        .post("/api/v1/sessions/a/statements?wait=0", r#"{"code":"a"}"#)
-        .await;
-    assert_eq!(submitted.status, 202, "{}", submitted.text());
+    client.query_in("a").await.assert_status(202);
     client
         .get("/api/v1/statements/job-1/events")
         .await
         .assert_problem(429, "too-many-streams");
 
     let long_poll = client.get("/api/v1/statements/job-1?wait=60");
-    let beside = async {
-        let deadline = Instant::now() + Duration::from_secs(5);
-        loop {
-            let answer = client.get("/api/v1/sessions").await;
-            if answer.status == 429 {
-                return answer;
-            }
-            assert!(Instant::now() < deadline);
-        }
-    };
+    let beside = client.get_until("/api/v1/sessions", |it| it.status == 429);
     tokio::select! {
         biased;
         answer = long_poll => panic!("{}", answer.text()),
@@ -146,7 +137,6 @@ async fn bodies_headers_uris_and_streams_are_bounded() {
         200,
         "not counted"
     );
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -156,12 +146,11 @@ async fn a_request_has_a_deadline() {
         ..HttpOptions::default()
     };
     let node = TestNode::start(Mode::Isolated, options).await;
+    node.client.query_in("a").await;
     node.client
-        .post("/api/v1/sessions/a/statements?wait=0", r#"{"code":"a"}"#)
-        .await;
-    let answer = node.client.get("/api/v1/statements/job-1?wait=30").await;
-    answer.assert_problem(504, "deadline-exceeded");
-    node.stop().await;
+        .get("/api/v1/statements/job-1?wait=30")
+        .await
+        .assert_problem(504, "deadline-exceeded");
 }
 
 #[tokio::test]
@@ -174,29 +163,25 @@ async fn a_draining_node_takes_nothing_new_and_wakes_who_waits() {
         let answer = client.get("/api/v1/statements/job-1?wait=30").await;
         (answer.status, begin.elapsed())
     });
-    assert_eq!(
-        node.client.get("/actuator/health/readiness").await.status,
-        200
-    );
+    node.client
+        .get("/actuator/health/readiness")
+        .await
+        .assert_status(200);
     node.service.drain();
     let (status, elapsed) = waiting.await.unwrap();
     assert!(status == 200 && elapsed < Duration::from_secs(20));
     node.client
-        .post(STATEMENTS, r#"{"code":"a"}"#)
+        .post(SUBMIT, r#"{"code":"a"}"#)
         .await
         .assert_problem(503, "draining");
-    assert_eq!(
-        node.client.get("/api/v1/statements/job-1").await.status,
-        200
-    );
+    node.client.statement(1).await.assert_status(200);
     let ready = node.client.get("/actuator/health/readiness").await;
-    assert_eq!(ready.status, 503);
+    ready.assert_status(503);
     assert_eq!(ready.json["status"], "OUT_OF_SERVICE");
-    assert_eq!(
-        node.client.get("/actuator/health/liveness").await.status,
-        200
-    );
-    node.stop().await;
+    node.client
+        .get("/actuator/health/liveness")
+        .await
+        .assert_status(200);
 }
 
 #[tokio::test]
@@ -205,23 +190,21 @@ async fn without_a_leader_503_but_stale_reads_work() {
     let client = node.client.clone();
     client.submit("SELECT 1").await;
     node.stop().await;
-    let read = client.get("/api/v1/statements/job-1").await;
+    let read = client.statement(1).await;
     read.assert_problem(503, "no-leader");
     assert!(read.json.get("outcome").is_none());
-    let submit = client.post(STATEMENTS, r#"{"code":"a"}"#).await;
-    submit.assert_problem(503, "no-leader");
-    let stale = client.send(request(
-        Method::GET,
-        "/api/v1/statements/job-1?stale=true",
-        &[],
-        "",
-    ));
-    let stale = stale.await;
+    client
+        .post(SUBMIT, r#"{"code":"a"}"#)
+        .await
+        .assert_problem(503, "no-leader");
+    let stale = client.get("/api/v1/statements/job-1?stale=true").await;
     assert_eq!(
         (stale.status.as_u16(), stale.header("libra-stale")),
         (200, "true")
     );
-    assert_eq!(client.get("/api/v1/cluster").await.status, 200);
-    let ready = client.get("/actuator/health/readiness").await;
-    assert_eq!(ready.status, 503);
+    client.get("/api/v1/cluster").await.assert_status(200);
+    client
+        .get("/actuator/health/readiness")
+        .await
+        .assert_status(503);
 }

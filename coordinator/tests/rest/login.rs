@@ -7,24 +7,17 @@ use axum::{Form, Json, Router};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use http::Method;
-use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use libra_config::Config;
-use libra_proto::registry::Mode;
-use libra_rest::HttpOptions;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpListener;
 
 use crate::rest::client::{Answer, request};
-use crate::rest::credentials::{guarded, keys, token};
-use crate::rest::node::TestNode;
+use crate::rest::issuer::Issuer;
+use crate::rest::node::{TestNode, guarded};
 
 const HOST: &str = "libra.example:8080";
 const OWN: (&str, &str) = ("origin", "http://libra.example:8080");
-
-async fn node_with(config: Config) -> TestNode {
-    TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await
-}
 
 /// Sends a request with the headers of a browser.
 async fn send(node: &TestNode, method: Method, uri: &str, headers: &[(&str, &str)]) -> Answer {
@@ -46,19 +39,11 @@ async fn send_form(
     node.client.send(request(method, uri, &all, form)).await
 }
 
-/// Creates a token for the user. Returns it as a cookie.
-async fn cookie_of(node: &TestNode, user: &str) -> String {
-    let (_, [(_, bearer)]) = token(node, user, None).await;
-    bearer.replace("Bearer ", "libra-token=")
-}
-
 #[tokio::test]
 async fn a_cookie_counts_like_a_token_for_pages_of_this_server_only() {
-    let node = node_with(guarded()).await;
-    let cookie = cookie_of(&node, "alice").await;
-    let bob = cookie_of(&node, "bob")
-        .await
-        .replace("libra-token=", "Bearer ");
+    let node = TestNode::with(guarded()).await;
+    let cookie = node.user("alice").await.cookie();
+    let bob = format!("Bearer {}", node.user("bob").await.token);
     let cookie = ("cookie", cookie.as_str());
     let me = send(&node, Method::GET, "/api/v1/me", &[cookie]).await;
     assert_eq!(me.json["user"], "alice", "{}", me.text());
@@ -98,24 +83,29 @@ async fn a_cookie_counts_like_a_token_for_pages_of_this_server_only() {
         vec![header, cookie],
     ];
     for headers in own {
-        let answer = send(&node, Method::POST, change, &headers).await;
-        answer.assert_problem(404, "statement-not-found");
+        send(&node, Method::POST, change, &headers)
+            .await
+            .assert_problem(404, "statement-not-found");
     }
 }
 
 #[tokio::test]
 async fn the_login_leads_only_to_pages_of_this_server() {
-    let node = node_with(guarded()).await;
-    let cookie = cookie_of(&node, "alice").await;
+    let node = TestNode::with(guarded()).await;
+    let cookie = node.user("alice").await.cookie();
     let cookie = ("cookie", cookie.as_str());
-    for next in ["/", "/a?b=c&d=%2520", "/a//b"] {
+    let log_in = async |next: &str| {
         let encoded: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
-        let uri = format!("/login?next={encoded}");
-        let answer = send(&node, Method::GET, &uri, &[cookie]).await;
-        assert_eq!(
-            (answer.status.as_u16(), answer.header("location")),
-            (303, next)
-        );
+        send(
+            &node,
+            Method::GET,
+            &format!("/login?next={encoded}"),
+            &[cookie],
+        )
+        .await
+    };
+    for next in ["/", "/a?b=c&d=%2520", "/a//b"] {
+        log_in(next).await.assert_redirect(next);
     }
     let long = format!("/{}", "a".repeat(2_048));
     for next in [
@@ -129,44 +119,34 @@ async fn the_login_leads_only_to_pages_of_this_server() {
         "/\u{e9}",
         &long,
     ] {
-        let encoded: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
-        let uri = format!("/login?next={encoded}");
-        let answer = send(&node, Method::GET, &uri, &[cookie]).await;
-        answer.assert_problem(400, "invalid-request");
-        assert_eq!(answer.json["errors"][0]["field"], "next", "{next}");
+        log_in(next).await.assert_invalid("next");
     }
 }
 
 #[tokio::test]
 async fn only_pages_lead_to_the_login() {
-    let node = node_with(guarded()).await;
+    let node = TestNode::with(guarded()).await;
     let html = [("accept", "text/html,*/*;q=0.8")];
     let page = send(&node, Method::GET, "/actuator/metrics?stale=true", &html).await;
-    assert_eq!(page.status, 303);
+    page.assert_status(303);
     let login = "/login?next=%2Factuator%2Fmetrics%3Fstale%3Dtrue";
     assert_eq!(page.header("location"), login);
     let page = send(&node, Method::GET, login, &html).await;
-    assert_eq!(page.status, 200);
-    assert!(page.text().contains("Token"), "{}", page.text());
+    page.assert_status(200);
+    page.assert_contains("Token");
     for (uri, headers) in [("/api/v1/me", &html[..]), ("/actuator/metrics", &[])] {
-        let answer = send(&node, Method::GET, uri, headers).await;
-        answer.assert_problem(401, "unauthenticated");
+        send(&node, Method::GET, uri, headers)
+            .await
+            .assert_problem(401, "unauthenticated");
     }
 }
 
 #[tokio::test]
 async fn a_failed_login_says_nothing_about_why() {
-    let node = node_with(guarded()).await;
-    let (id, [(_, revoked)]) = token(&node, "alice", None).await;
-    let operator = libra_service::Caller::anonymous(
-        tokio::time::Instant::now() + std::time::Duration::from_secs(10),
-    );
-    node.service
-        .users
-        .revoke_token(&operator, &id)
-        .await
-        .unwrap();
-    let revoked = revoked.replace("Bearer ", "token=");
+    let node = TestNode::with(guarded()).await;
+    let alice = node.user("alice").await;
+    node.revoke(&alice).await.unwrap();
+    let revoked = format!("token={}", alice.token);
     let mut pages = Vec::new();
     for form in ["token=wrong", "token=", &revoked] {
         let page = send_form(&node, Method::POST, "/login", &[OWN], form).await;
@@ -175,14 +155,15 @@ async fn a_failed_login_says_nothing_about_why() {
     }
     assert!(pages.iter().all(|page| *page == pages[0]), "{pages:?}");
     let foreign = [("origin", "http://evil.example")];
-    let answer = send_form(&node, Method::POST, "/login", &foreign, "token=wrong").await;
-    answer.assert_problem(403, "forbidden");
+    send_form(&node, Method::POST, "/login", &foreign, "token=wrong")
+        .await
+        .assert_problem(403, "forbidden");
 }
 
 /// An identity provider. The test creates its authorization codes from the code challenge and the ID token.
 struct Provider {
     url: String,
-    key: EncodingKey,
+    issuer: Issuer,
 }
 
 impl Provider {
@@ -191,8 +172,7 @@ impl Provider {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let (key, public) = keys();
-        let jwk = json!({ "kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "x": public });
+        let issuer = Issuer::new("k");
         let endpoints = json!({
             "issuer": url,
             "authorization_endpoint": format!("{url}/authorize"),
@@ -203,10 +183,10 @@ impl Provider {
             .route("/.well-known/openid-configuration", get(fixed))
             .with_state(endpoints)
             .route("/jwks", get(fixed))
-            .with_state(json!({ "keys": [jwk] }))
+            .with_state(issuer.keys.clone())
             .route("/token", post(Self::redeem));
         tokio::spawn(async move { axum::serve(listener, router).await });
-        Self { url, key }
+        Self { url, issuer }
     }
 
     async fn redeem(Form(form): Form<Value>) -> Json<Value> {
@@ -241,7 +221,7 @@ impl PendingLogin {
     async fn start(node: &TestNode) -> Self {
         let uri = "/login/provider?next=%2Fpools%3Fa%3Db";
         let answer = send(node, Method::POST, uri, &[OWN]).await;
-        assert_eq!(answer.status, 303, "{}", answer.text());
+        answer.assert_status(303);
         let cookie = answer.header("set-cookie").split(';').next().unwrap();
         let query = answer.header("location").split_once('?').unwrap().1;
         let query = form_urlencoded::parse(query.as_bytes()).into_owned();
@@ -258,12 +238,11 @@ impl PendingLogin {
     /// The redirect back from the provider. `changes` replaces some of the correct claims.
     fn answer(&self, provider: &Provider, changes: &Value) -> String {
         let mut claims = json!({
-            "iss": provider.url, "aud": "libra", "exp": 4_000_000_000_u64,
-            "nonce": self.get("nonce"), "sub": "17", "name": "alice", "groups": ["analysts"],
+            "iss": provider.url, "nonce": self.get("nonce"), "sub": "17", "name": "alice", "groups": ["analysts"],
         });
         let all = claims.as_object_mut().unwrap();
         all.extend(changes.as_object().unwrap().clone());
-        let token = encode(&Header::new(Algorithm::EdDSA), &claims, &provider.key).unwrap();
+        let token = provider.issuer.token(claims);
         let code = format!("{} {token}", self.get("code_challenge"));
         let query = form_urlencoded::Serializer::new(String::new())
             .append_pair("code", &code)
@@ -280,7 +259,7 @@ async fn single_sign_on_makes_a_token_that_the_logout_revokes() {
     let audit = folder.path().join("audit.log");
     let mut config = provider.config();
     config.audit.file = Some(audit.clone());
-    let node = node_with(config).await;
+    let node = TestNode::with(config).await;
     send_form(&node, Method::POST, "/login", &[OWN], "token=wrong").await;
     let begun = PendingLogin::start(&node).await;
     assert_eq!(
@@ -290,8 +269,7 @@ async fn single_sign_on_makes_a_token_that_the_logout_revokes() {
     let back = begun.answer(&provider, &json!({}));
     let cookie = [("cookie", begun.cookie.as_str())];
     let answer = send(&node, Method::GET, &back, &cookie).await;
-    let next = (answer.status.as_u16(), answer.header("location"));
-    assert_eq!(next, (303, "/pools?a=b"), "{}", answer.text());
+    answer.assert_redirect("/pools?a=b");
     let cookies = answer.headers.get_all("set-cookie").into_iter();
     let cookies: Vec<_> = cookies.map(|it| it.to_str().unwrap()).collect();
     assert_eq!(cookies.len(), 2, "{cookies:?}");
@@ -300,18 +278,13 @@ async fn single_sign_on_makes_a_token_that_the_logout_revokes() {
         .find(|it| it.starts_with("libra-token=libra_"));
     let token = token.unwrap().split(';').next().unwrap();
     let me = send(&node, Method::GET, "/api/v1/me", &[("cookie", token)]).await;
-    let found = (&me.json["user"], &me.json["groups"], &me.json["roles"]);
-    assert_eq!(
-        found,
-        (&json!("alice"), &json!(["analysts"]), &json!(["user"]))
-    );
-    let out = send(&node, Method::POST, "/logout", &[("cookie", token), OWN]).await;
-    assert_eq!(
-        (out.status.as_u16(), out.header("location")),
-        (303, "/login")
-    );
-    let me = send(&node, Method::GET, "/api/v1/me", &[("cookie", token)]).await;
-    me.assert_problem(401, "unauthenticated");
+    me.assert_has(json!({ "user": "alice", "groups": ["analysts"], "roles": ["user"] }));
+    send(&node, Method::POST, "/logout", &[("cookie", token), OWN])
+        .await
+        .assert_redirect("/login");
+    send(&node, Method::GET, "/api/v1/me", &[("cookie", token)])
+        .await
+        .assert_problem(401, "unauthenticated");
     let audit = std::fs::read_to_string(audit).unwrap();
     let lines = audit
         .lines()
@@ -329,7 +302,7 @@ async fn single_sign_on_makes_a_token_that_the_logout_revokes() {
 #[tokio::test]
 async fn single_sign_on_refuses_what_belongs_to_another_login() {
     let provider = Provider::start().await;
-    let node = node_with(provider.config()).await;
+    let node = TestNode::with(provider.config()).await;
     let (begun, other) = (
         PendingLogin::start(&node).await,
         PendingLogin::start(&node).await,
@@ -338,7 +311,7 @@ async fn single_sign_on_refuses_what_belongs_to_another_login() {
         let answer = send(&node, Method::GET, uri, &[("cookie", cookie)]).await;
         let found = (answer.status.as_u16(), answer.header("set-cookie"));
         assert_eq!(found, (401, ""), "{what}: {}", answer.text());
-        assert!(answer.text().contains("The login has failed."), "{what}");
+        answer.assert_contains("The login has failed.");
     };
     let right = begun.answer(&provider, &json!({}));
     refused("no cookie", &right, "").await;
@@ -372,8 +345,9 @@ async fn single_sign_on_refuses_what_belongs_to_another_login() {
         let uri = begun.answer(&provider, &changes);
         refused(&changes.to_string(), &uri, &begun.cookie).await;
     }
-    let accepted = send(&node, Method::GET, &right, &[("cookie", &begun.cookie)]).await;
-    assert_eq!(accepted.status, 303, "{}", accepted.text());
+    send(&node, Method::GET, &right, &[("cookie", &begun.cookie)])
+        .await
+        .assert_status(303);
 }
 
 #[tokio::test]
@@ -381,12 +355,8 @@ async fn without_its_provider_a_node_says_so() {
     let provider = Provider::start().await;
     let mut config = provider.config();
     config.security.jwt.issuer = format!("{}/away", provider.url);
-    let node = node_with(config).await;
+    let node = TestNode::with(config).await;
     let answer = send(&node, Method::POST, "/login/provider", &[OWN]).await;
-    assert_eq!(answer.status, 503);
-    assert!(
-        answer.text().contains("does not answer"),
-        "{}",
-        answer.text()
-    );
+    answer.assert_status(503);
+    answer.assert_contains("does not answer");
 }

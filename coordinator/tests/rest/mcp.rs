@@ -1,13 +1,10 @@
 //! The protocol and the logins of `/mcp`. `tests/tests/real/mcp` has what the tools do in Spark.
 
-use jsonwebtoken::{Algorithm, Header, encode};
-use libra_config::{Authentication, Config, Jwt, McpMode};
-use libra_proto::registry::Mode;
-use libra_rest::HttpOptions;
+use libra_config::{Authentication, Config, McpMode};
 use serde_json::{Value, json};
 
-use crate::rest::client::{Answer, Client};
-use crate::rest::credentials::keys;
+use crate::rest::client::{Answer, Client, request};
+use crate::rest::issuer::{ISSUER, Issuer};
 use crate::rest::node::TestNode;
 
 const STATELESS: (&str, &str) = ("mcp-protocol-version", "2026-07-28");
@@ -69,8 +66,8 @@ async fn both_generations_of_the_protocol_are_spoken() {
         );
     }
     let notification = r#"{"jsonrpc": "2.0", "method": "notifications/initialized"}"#;
-    assert_eq!(client.post("/mcp", notification).await.status, 202);
-    assert_eq!(client.get("/mcp").await.status, 405);
+    client.post("/mcp", notification).await.assert_status(202);
+    client.get("/mcp").await.assert_status(405);
     assert_eq!(
         client.post("/mcp", "{").await.json["error"]["code"],
         -32_700
@@ -88,17 +85,14 @@ async fn both_generations_of_the_protocol_are_spoken() {
             answer.text()
         );
     }
-    assert_eq!(
-        send(
-            client,
-            "ping",
-            json!({}),
-            &[("origin", "https://other.example")]
-        )
-        .await
-        .status,
-        403
-    );
+    send(
+        client,
+        "ping",
+        json!({}),
+        &[("origin", "https://other.example")],
+    )
+    .await
+    .assert_status(403);
 }
 
 #[tokio::test]
@@ -161,7 +155,7 @@ async fn the_setting_selects_the_tools() {
             mcp,
             ..Config::default()
         };
-        let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
+        let node = TestNode::with(config).await;
         let listed = send(&node.client, "tools/list", json!({}), &[]).await;
         assert_eq!(
             listed.json["result"]["tools"].as_array().map(Vec::len),
@@ -181,7 +175,7 @@ async fn a_closed_connection_cancels_nothing_and_only_the_owner_resumes() {
     ];
     drop(
         node.client
-            .open(crate::rest::client::request(
+            .open(request(
                 http::Method::POST,
                 "/mcp",
                 &headers,
@@ -210,24 +204,12 @@ async fn a_closed_connection_cancels_nothing_and_only_the_owner_resumes() {
 
 #[tokio::test]
 async fn a_token_for_the_endpoint_counts_only_there() {
-    let key_file = tempfile::NamedTempFile::new().unwrap();
-    let (key, public) = keys();
-    std::fs::write(
-        &key_file,
-        json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "x": public}]})
-            .to_string(),
-    )
-    .unwrap();
-    let mut config = Config::default();
+    let issuer = Issuer::new("k");
+    let mut config = issuer.config();
     config.http.hosts = vec!["libra.example".to_owned()];
     config.security.authentication = Some(vec![Authentication::Jwt]);
-    config.security.jwt = Jwt {
-        issuer: "https://issuer.example".to_owned(),
-        audience: "libra".to_owned(),
-        keys: key_file.path().display().to_string(),
-        ..config.security.jwt
-    };
-    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
+
+    let node = TestNode::with(config).await;
     let (path, proxy) = (
         "/.well-known/oauth-protected-resource/mcp",
         [("host", "libra.example"), ("x-forwarded-proto", "https")],
@@ -240,7 +222,7 @@ async fn a_token_for_the_endpoint_counts_only_there() {
     let document = node.client.get_with(path, &proxy).await.json;
     assert_eq!(
         [&document["resource"], &document["authorization_servers"][0]],
-        ["https://libra.example/mcp", "https://issuer.example"]
+        ["https://libra.example/mcp", ISSUER]
     );
     for (audience, host, statuses) in [
         ("libra", "other.example", [200, 200]),
@@ -248,11 +230,8 @@ async fn a_token_for_the_endpoint_counts_only_there() {
         ("https://libra.example:9/mcp", "libra.example:9", [401, 401]),
         ("https://other.example/mcp", "other.example", [401, 401]),
     ] {
-        let claims = json!({"sub": "ann", "iss": "https://issuer.example", "aud": audience, "exp": 4_000_000_000_u64});
-        let token = format!(
-            "Bearer {}",
-            encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap()
-        );
+        let token = issuer.token(json!({"sub": "ann", "aud": audience}));
+        let token = format!("Bearer {token}");
         let headers = [("host", host), proxy[1], ("authorization", &token)];
         let answers = [
             send(&node.client, "ping", json!({}), &headers).await,

@@ -18,6 +18,7 @@ mod events;
 mod history;
 mod identity;
 mod isolated;
+mod issuer;
 mod limits;
 mod login;
 mod mcp;

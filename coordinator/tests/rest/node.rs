@@ -8,7 +8,7 @@ use arrow_ipc::writer::StreamWriter;
 use bytes::Bytes;
 use libra_actors::ports::{ResultPart, ResultStorePort};
 use libra_actors::spark::ServerAddress;
-use libra_config::Config;
+use libra_config::{Authentication, Config};
 use libra_coordinator::port_services;
 use libra_proto::registry::{
     Applied, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord, OpenSession,
@@ -20,7 +20,9 @@ use libra_proto::spark::{DataType, data_type};
 use libra_proto::types::{BatchId, Epoch, JobId, NodeId};
 use libra_raft::registry::FEATURE_LEVEL;
 use libra_rest::HttpOptions;
-use libra_service::{BackgroundService, RaftRegistry, ServerDirectory, ServiceOptions};
+use libra_service::{
+    BackgroundService, Caller, ErrorCode, NewToken, RaftRegistry, ServerDirectory, ServiceOptions,
+};
 use libra_storage::files::BatchFileKey;
 use libra_storage::history::History;
 use libra_storage::live::LiveStatuses;
@@ -28,6 +30,7 @@ use libra_storage::{Limits, ResultStore, StoreOptions};
 use prost::Message;
 use serde_json::Value;
 use tempfile::TempDir;
+use tokio::time::Instant;
 
 use crate::rest::client::Client;
 
@@ -67,7 +70,35 @@ pub(crate) fn settings(mode: Mode) -> Settings {
     }
 }
 
+/// A configuration that requires tokens.
+pub(crate) fn guarded() -> Config {
+    let mut config = Config::default();
+    config.security.authentication = Some(vec![Authentication::Token]);
+    config
+}
+
+/// A caller who may do everything, for direct calls of the service.
+pub(crate) fn operator() -> Caller {
+    Caller::anonymous(Instant::now() + Duration::from_secs(60))
+}
+
 impl TestNode {
+    /// Starts a node in SHARED mode. Its session `default` is not open, so statements stay queued.
+    pub(crate) async fn with(config: Config) -> Self {
+        let node = Self::start_as(Mode::Shared, HttpOptions::default(), config).await;
+        node.make_session("default").await;
+        node
+    }
+
+    /// Starts a node that requires tokens, with the open session `default`. Its `client` is the administrator `root`.
+    pub(crate) async fn with_users() -> Self {
+        let mut node = Self::with(guarded()).await;
+        node.client = node.user_with_role("root", "admin").await;
+        node.open_session("default").await;
+        node
+    }
+
+    /// Starts a node in SHARED mode, with the open session `default`.
     pub(crate) async fn shared() -> Self {
         let node = Self::start(Mode::Shared, HttpOptions::default()).await;
         node.make_session("default").await;
@@ -178,7 +209,49 @@ impl TestNode {
         }
     }
 
-    pub(crate) async fn make_session(&self, id: &str) {
+    /// A client with a new token of a plain user.
+    pub(crate) async fn user(&self, user: &str) -> Client {
+        self.user_with_role(user, "").await
+    }
+
+    pub(crate) async fn user_with_role(&self, user: &str, role: &str) -> Client {
+        self.expiring_user(user, role, None).await
+    }
+
+    pub(crate) async fn expiring_user(
+        &self,
+        user: &str,
+        role: &str,
+        lifetime: Option<Duration>,
+    ) -> Client {
+        let new = NewToken {
+            user: user.to_owned(),
+            name: String::new(),
+            groups: Vec::new(),
+            role: role.to_owned(),
+            lifetime,
+        };
+        let created = self.service.users.create_token(&operator(), new).await;
+        self.client.with_token(created.unwrap().0)
+    }
+
+    /// Revokes the token of a client. Returns whether it was valid before.
+    pub(crate) async fn revoke(&self, client: &Client) -> Result<bool, ErrorCode> {
+        let id = client.token.split('_').nth(1).unwrap();
+        let revoked = self.service.users.revoke_token(&operator(), id).await;
+        revoked.map(|it| it.changed).map_err(|error| error.code)
+    }
+
+    pub(crate) async fn add_to_group(&self, user: &str, group: &str) {
+        let users = [user.to_owned()];
+        self.service
+            .users
+            .add_members(&operator(), group, &users)
+            .await
+            .unwrap();
+    }
+
+    async fn make_session(&self, id: &str) {
         let create = CreateSession {
             session_id: id.to_owned(),
             user: "anonymous".to_owned(),
@@ -192,7 +265,7 @@ impl TestNode {
 
     /// Opens the session, as its actor does once Spark has answered.
     pub(crate) async fn open_session(&self, id: &str) {
-        let shown = self.client.get(&format!("/api/v1/sessions/{id}")).await;
+        let shown = self.client.session(id).await;
         let spark_session_id = shown.json["sparkSessionId"].as_str().unwrap().to_owned();
         let incarnation = Incarnation {
             spark_session_id,
@@ -201,6 +274,7 @@ impl TestNode {
             app_id: "app-1".to_owned(),
             remembers_operations: true,
             opened_at_ms: 1,
+            spark_ui_url: "http://spark.example:4040".to_owned(),
             ..Incarnation::default()
         };
         let epoch = shown.json["epoch"].as_u64().unwrap();
@@ -214,7 +288,7 @@ impl TestNode {
     }
 
     pub(crate) async fn reset_session(&self, id: &str) {
-        let shown = self.client.get(&format!("/api/v1/sessions/{id}")).await;
+        let shown = self.client.session(id).await;
         let reset = ResetSession {
             session_id: id.to_owned(),
             epoch: shown.json["epoch"].as_u64().unwrap(),
@@ -228,7 +302,7 @@ impl TestNode {
     }
 
     pub(crate) async fn finish_closing(&self, id: &str) {
-        let shown = self.client.get(&format!("/api/v1/sessions/{id}")).await;
+        let shown = self.client.session(id).await;
         let epoch = shown.json["epoch"].as_u64().unwrap();
         self.propose(Kind::SessionClosed(SessionClosed {
             session_id: id.to_owned(),
@@ -248,10 +322,7 @@ impl TestNode {
             .get(&format!("/api/v1/statements/job-{job}?rows=0"))
             .await;
         let session = statement.json["sessionId"].as_str().unwrap();
-        let session = self
-            .client
-            .get(&format!("/api/v1/sessions/{session}"))
-            .await;
+        let session = self.client.session(session).await;
         session.json["epoch"].as_u64().unwrap()
     }
 

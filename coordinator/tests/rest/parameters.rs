@@ -2,19 +2,18 @@
 
 use serde_json::json;
 
+use crate::rest::client::SUBMIT;
 use crate::rest::node::TestNode;
-
-const STATEMENTS: &str = "/api/v1/sessions/default/statements?wait=0";
 
 #[tokio::test]
 async fn parameters_are_kept_with_their_statement() {
     let node = TestNode::shared().await;
     let parameters = json!([1, { "type": "DATE", "value": "2026-01-01" }]);
     let body = json!({ "code": "SELECT ?, ?", "parameters": parameters });
-    let accepted = node.client.post(STATEMENTS, &body.to_string()).await;
-    assert_eq!(accepted.status, 202, "{}", accepted.text());
+    let accepted = node.client.post(SUBMIT, &body.to_string()).await;
+    accepted.assert_status(202);
     assert_eq!(accepted.json["parameters"], parameters);
-    let found = node.client.get("/api/v1/statements/job-1").await;
+    let found = node.client.statement(1).await;
     assert_eq!(found.json["parameters"], parameters);
 }
 
@@ -24,8 +23,10 @@ async fn a_double_keeps_its_last_digit() {
     // As text, because this test parses JSON with the same library as the server.
     let parameters = r#""parameters":[1000000.0000000001]"#;
     let body = format!(r#"{{"code":"SELECT ?",{parameters}}}"#);
-    let accepted = node.client.post(STATEMENTS, &body).await;
-    assert!(accepted.text().contains(parameters), "{}", accepted.text());
+    node.client
+        .post(SUBMIT, &body)
+        .await
+        .assert_contains(parameters);
 }
 
 #[tokio::test]
@@ -38,7 +39,7 @@ async fn no_form_of_parameter_shows_a_password() {
             ("SELECT :u", json!({ "u": value })),
         ] {
             let body = json!({ "code": code, "parameters": parameters });
-            let accepted = node.client.post(STATEMENTS, &body.to_string()).await;
+            let accepted = node.client.post(SUBMIT, &body.to_string()).await;
             let shown = accepted.json["parameters"].to_string();
             assert!(
                 shown.contains("@host/a") && !shown.contains("hunter2"),
@@ -53,7 +54,7 @@ async fn a_parameter_that_spark_cannot_take_is_named() {
     let node = TestNode::shared().await;
     let body =
         json!({ "code": "SELECT :a", "parameters": { "a": { "type": "DATE", "value": "soon" } } });
-    let refused = node.client.post(STATEMENTS, &body.to_string()).await;
+    let refused = node.client.post(SUBMIT, &body.to_string()).await;
     refused.assert_problem(400, "invalid-request");
     let error = &refused.json["errors"][0];
     assert_eq!(error["field"], "parameters.a.value");

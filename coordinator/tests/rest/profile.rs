@@ -20,41 +20,37 @@ async fn a_kept_profile_needs_no_spark() {
     node.write_profile(7, profile.clone()).await;
 
     let answer = node.client.get("/api/v1/statements/job-7/profile").await;
-    assert_eq!(answer.status, 200, "{}", answer.text());
+    answer.assert_status(200);
     assert_eq!(answer.json, profile);
     for path in ["/statements/job-7", "/statements/job-7/profile"] {
-        let page = node.client.get_with(path, &[("accept", "text/html")]).await;
+        let page = node.client.browse(path).await;
         for part in [
             "joining <code>a&lt;b&gt;</code>",
             "20,000",
             "2.0 KiB",
             "single task",
         ] {
-            assert!(page.text().contains(part), "{path}: {part}");
+            page.assert_contains(part);
         }
     }
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn who_asks_for_an_unknown_plan_learns_why() {
     let node = TestNode::shared().await;
     let all = "/api/v1/statements";
-    let unknown = node.client.get(&format!("{all}/job-9/profile")).await;
-    unknown.assert_problem(404, "statement-not-found");
+    node.client
+        .get(&format!("{all}/job-9/profile"))
+        .await
+        .assert_problem(404, "statement-not-found");
     // The node has two slots.
     for _ in 0..3 {
         node.client.submit("SELECT 1").await;
     }
     let queued = node.client.get(&format!("{all}/job-3/profile")).await;
     queued.assert_problem(404, "profile-not-found");
-    assert!(
-        queued.text().contains("it did not run"),
-        "{}",
-        queued.text()
-    );
+    queued.assert_contains("it did not run");
     let page = "/statements/job-3/profile";
-    let page = node.client.get_with(page, &[("accept", "text/html")]).await;
+    let page = node.client.browse(page).await;
     assert!(page.status == 200 && page.text().contains("it did not run"));
-    node.stop().await;
 }

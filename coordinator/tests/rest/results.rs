@@ -26,9 +26,8 @@ async fn pages_of_json() {
     let client = &node.client;
     let all = client.get(RESULT).await;
     assert_eq!(all.header("content-type"), "application/json");
-    assert_eq!(all.json["jobId"], "job-1");
-    assert_eq!(all.json["offset"], 0);
-    assert!(all.text().contains("9223372036854775807"), "all digits");
+    all.assert_has(json!({ "jobId": "job-1", "offset": 0 }));
+    all.assert_contains("9223372036854775807");
     assert_eq!(all.json["rows"].as_array().unwrap().len(), 3);
     assert_eq!(client.get(RESULT).await.bytes, all.bytes);
     let page = client.get(&format!("{RESULT}?offset=1&limit=1")).await.json;
@@ -40,17 +39,16 @@ async fn pages_of_json() {
         .json;
     assert_eq!(last["rows"], json!([[3, ""]]));
     assert!(last.get("next").is_none());
-    let past = client.get(&format!("{RESULT}?offset=99")).await;
-    assert_eq!(
-        (past.status.as_u16(), &past.json["rows"]),
-        (200, &json!([]))
-    );
+    client
+        .get(&format!("{RESULT}?offset=99"))
+        .await
+        .assert_status(200)
+        .assert_has(json!({ "rows": [] }));
     let text = client
         .get(&format!("{RESULT}?bigint=string&limit=2"))
         .await
         .json;
     assert_eq!(text["rows"][1][0], "9223372036854775807");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -66,7 +64,6 @@ async fn csv_has_a_header_line_and_tells_null_from_empty() {
         .get_with(&format!("{RESULT}?offset=2&limit=1"), &csv)
         .await;
     assert_eq!(part.text(), "id,name\r\n3,\"\"\r\n");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -81,7 +78,6 @@ async fn json_comes_in_lines_too() {
     let columns: serde_json::Value = serde_json::from_str(columns).unwrap();
     assert_eq!(columns[1]["name"], "name");
     assert_eq!(rows, "[9223372036854775807,null]\n");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -98,12 +94,10 @@ async fn arrow_is_one_stream() {
         node.client.get_with(RESULT, &accept).await.bytes,
         answer.bytes
     );
-    let paged = node
-        .client
+    node.client
         .get_with(&format!("{RESULT}?offset=1"), &accept)
-        .await;
-    paged.assert_problem(400, "invalid-request");
-    node.stop().await;
+        .await
+        .assert_problem(400, "invalid-request");
 }
 
 #[tokio::test]
@@ -121,7 +115,6 @@ async fn a_statement_without_a_table_has_an_empty_result_in_every_form() {
     let arrow = node.client.get_with(RESULT, &[("accept", ARROW)]).await;
     let mut reader = StreamReader::try_new(arrow.bytes.as_slice(), None).unwrap();
     assert!(reader.next().is_none());
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -142,5 +135,4 @@ async fn json_and_csv_are_compressed_when_asked_arrow_never() {
     }
     let plain = node.client.get(RESULT).await;
     assert_eq!(plain.header("content-encoding"), "");
-    node.stop().await;
 }

@@ -16,11 +16,7 @@ async fn secrets_in_statements_are_in_no_answer_and_in_no_list() {
     ];
     for code in &statements {
         let job = node.client.submit(code).await;
-        let one = node
-            .client
-            .get(&format!("/api/v1/statements/job-{job}"))
-            .await;
-        assert!(!one.text().contains(SECRET), "{}", one.text());
+        node.client.statement(job).await.assert_lacks(SECRET);
         node.succeed_without_rows(job).await;
     }
     for _ in 0..2 {
@@ -31,14 +27,9 @@ async fn secrets_in_statements_are_in_no_answer_and_in_no_list() {
             "/sql?job=job-1",
             "/statements/job-2",
         ] {
-            let form = if path.starts_with("/api") {
-                "*/*"
-            } else {
-                "text/html"
-            };
-            let shown = node.client.get_with(path, &[("accept", form)]).await;
+            let shown = node.client.browse(path).await;
             assert_eq!(shown.status, 200, "{path}");
-            assert!(!shown.text().contains(SECRET), "{path}: {}", shown.text());
+            shown.assert_lacks(SECRET);
         }
         // A search for a part of a secret finds nothing, so that nobody can guess the secret.
         for (text, found) in [("hunter", 0), ("fs.s3a.secret.key", 1)] {
@@ -53,7 +44,6 @@ async fn secrets_in_statements_are_in_no_answer_and_in_no_list() {
         // Repeat all checks with the statements in the history.
         node.retire_all().await;
     }
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -66,12 +56,11 @@ async fn secrets_of_a_session_are_not_shown() {
     });
     let body = json!({ "sessionId": "a", "conf": conf }).to_string();
     let made = node.client.post("/api/v1/sessions", &body).await;
-    assert_eq!(made.status, 201, "{}", made.text());
+    made.assert_status(201);
     assert_eq!(made.json["conf"]["spark.sql.ansi.enabled"], "true");
-    assert!(!made.text().contains(SECRET), "{}", made.text());
+    made.assert_lacks(SECRET);
     let wrong = json!({ "conf": { "spark.driver.password": SECRET } }).to_string();
     let refused = node.client.post("/api/v1/sessions", &wrong).await;
     refused.assert_problem(400, "invalid-request");
-    assert!(!refused.text().contains(SECRET), "{}", refused.text());
-    node.stop().await;
+    refused.assert_lacks(SECRET);
 }

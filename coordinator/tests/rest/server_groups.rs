@@ -11,10 +11,10 @@ use libra_rest::HttpOptions;
 use libra_service::{FieldChanges, OtherSettings, end_failed_server, put_server, servers_of_file};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use tokio::time::Instant;
 
+use crate::rest::client::{Answer, Client};
 use crate::rest::console::{page, send};
-use crate::rest::node::TestNode;
+use crate::rest::node::{TestNode, operator};
 
 const BI: &str = "/api/v1/server-groups/bi";
 const POOL: &str = "/api/v1/pools/interactive";
@@ -27,8 +27,10 @@ fn launching() -> Config {
     config
 }
 
-fn query_in(pool: &str) -> String {
-    json!({ "code": "SELECT 1", "pool": pool }).to_string()
+async fn submit(client: &Client, session: &str, pool: &str) -> Answer {
+    client
+        .try_submit(session, json!({ "code": "SELECT 1", "pool": pool }))
+        .await
 }
 
 /// Starts a node with the group `bi`.
@@ -41,7 +43,7 @@ async fn node_with(settings: &str) -> TestNode {
     }))
     .await;
     let made = node.client.put(BI, settings).await;
-    assert_eq!(made.status, 201, "{}", made.text());
+    made.assert_status(201);
     assert_eq!(made.header("location"), BI);
     node
 }
@@ -62,7 +64,7 @@ async fn launch(node: &TestNode) -> ServerRecord {
 
 /// Makes the server ready, and puts the parked session `ann` on it.
 async fn place_ann(node: &TestNode, server: ServerRecord) {
-    let session = node.client.get("/api/v1/sessions/ann").await.json;
+    let session = node.client.session("ann").await.json;
     let placement = PlaceSession {
         session_id: "ann".to_owned(),
         epoch: session["epoch"].as_u64().unwrap(),
@@ -84,11 +86,11 @@ async fn place_ann(node: &TestNode, server: ServerRecord) {
 
 /// Opens the session `ann` on a new server with the plug-in. Returns the id of its Spark session.
 async fn open_ann(node: &TestNode, remembers_operations: bool) -> String {
-    let (client, path) = (&node.client, "/api/v1/sessions/ann/statements?wait=0");
+    let client = &node.client;
     client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
-    client.post(path, &query_in("interactive")).await;
+    submit(client, "ann", "interactive").await;
     place_ann(node, launch(node).await).await;
-    let session = client.get("/api/v1/sessions/ann").await.json;
+    let session = client.session("ann").await.json;
     let spark_session_id = session["sparkSessionId"].as_str().unwrap().to_owned();
     node.propose(Kind::OpenSession(OpenSession {
         session_id: "ann".to_owned(),
@@ -116,11 +118,7 @@ async fn put_replaces_all_settings_but_keeps_the_secrets_that_get_has_hidden() {
         client.get("/api/v1/server-groups").await,
         page(client, "/servers").await,
     ] {
-        let text = shown.text();
-        assert!(
-            text.contains("spark.url") && !text.contains("hunter2"),
-            "{text}"
-        );
+        shown.assert_contains("spark.url").assert_lacks("hunter2");
     }
     let mut settings = client.get(BI).await.json["settings"].take();
     assert_eq!(settings["idleMinutes"], 0.5);
@@ -140,13 +138,12 @@ async fn put_replaces_all_settings_but_keeps_the_secrets_that_get_has_hidden() {
     assert_eq!(refused.json["errors"][0]["field"], "config.spark.url");
 
     let replaced = client.put(BI, r#"{"slots": 5}"#).await;
-    assert_eq!(replaced.status, 200);
+    replaced.assert_status(200);
     let expected = json!({
         "min": 0, "max": 4, "spare": 0, "idleMinutes": 10.0, "maxAgeHours": 24.0, "slots": 5,
         "source": "launcher", "sharing": "auto", "config": {}
     });
     assert_eq!(replaced.json["settings"], expected);
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -171,17 +168,14 @@ async fn a_refusal_names_field_and_value() {
         ),
     ] {
         let refused = node.client.put(BI, body).await;
-        refused.assert_problem(400, "invalid-request");
-        let error = &refused.json["errors"][0];
-        assert_eq!([&error["field"], &error["value"]], [field, value]);
+        assert_eq!(refused.assert_invalid(field)["value"], value);
     }
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn changes_at_the_same_time_do_not_undo_each_other() {
     let node = node_with("{}").await;
-    let (caller, name) = (node.service.caller(Instant::now()), "bi".parse().unwrap());
+    let (caller, name) = (operator(), "bi".parse().unwrap());
     let changes = ["spark.a", "spark.b", "spark.c"]
         .map(|key| FieldChanges::default().with("config", json!({ key: "1" })));
     let calls = changes.iter().map(|it| {
@@ -195,7 +189,6 @@ async fn changes_at_the_same_time_do_not_undo_each_other() {
         node.client.get(BI).await.json["settings"]["config"],
         expected
     );
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -209,9 +202,8 @@ async fn the_default_group_changes_its_kind_and_returns_to_the_settings_of_the_f
     ] {
         assert_eq!(client.put(path, body).await.json["kind"], kind, "{body}");
     }
-    assert_eq!(client.delete(path).await.status, 204);
+    client.delete(path).await.assert_status(204);
     assert_eq!(client.get(path).await.json["kind"], "exclusive");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -228,12 +220,9 @@ async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
     );
 
     send(client, "/pools/interactive", "serverGroup=bi", &[]).await;
-    assert!(
-        page(client, "/pools?change=interactive")
-            .await
-            .text()
-            .contains(" selected>bi<")
-    );
+    page(client, "/pools?change=interactive")
+        .await
+        .assert_contains(" selected>bi<");
     // Clients that do not know server groups must not move a pool.
     body.as_object_mut().unwrap().remove("serverGroup");
     assert_eq!(
@@ -248,12 +237,11 @@ async fn a_pool_names_a_group_that_exists_and_keeps_it_from_being_removed() {
     client.patch(POOL, r#"{"serverGroup": "default"}"#).await;
     let stored = node.service.view(|it| it.pool("interactive").cloned());
     assert_eq!(stored.unwrap().server_group, "");
-    assert_eq!(client.delete(BI).await.status, 204);
+    client.delete(BI).await.assert_status(204);
     client
         .get(BI)
         .await
         .assert_problem(404, "server-group-not-found");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -261,16 +249,15 @@ async fn a_group_shows_how_a_parked_session_gets_its_server() {
     let node = node_with("{}").await;
     let client = &node.client;
     client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
-    let submit = r#"{"code": "SELECT 1", "pool": "interactive"}"#;
-    let queued = client
-        .post("/api/v1/sessions/ann/statements?wait=0", submit)
+    let queued = submit(client, "ann", "interactive").await.json;
+    submit(client, "ann", "default")
         .await
-        .json;
+        .assert_problem(400, "other-server-group");
     assert_eq!(
         queued["waitingFor"]["reason"], "server-starting",
         "{queued}"
     );
-    let session = client.get("/api/v1/sessions/ann").await.json;
+    let session = client.session("ann").await.json;
     assert_eq!(
         json!([session["serverGroup"], session["parked"]]),
         json!(["bi", true])
@@ -285,12 +272,11 @@ async fn a_group_shows_how_a_parked_session_gets_its_server() {
     ))
     .await;
     for path in [BI, "/api/v1/statements/job-1", "/servers", "/statements"] {
-        let shown = client.get_with(path, &[("accept", "text/html,*/*")]).await;
-        let text = shown.text();
-        assert!(
-            text.contains("no login") && !text.contains("hunter2"),
-            "{path}: {text}"
-        );
+        client
+            .browse(path)
+            .await
+            .assert_contains("no login")
+            .assert_lacks("hunter2");
     }
 
     let server = launch(&node).await;
@@ -319,9 +305,8 @@ async fn a_group_shows_how_a_parked_session_gets_its_server() {
         "It is outdated",
         "<svg",
     ] {
-        assert!(shown.text().contains(part), "{part}: {}", shown.text());
+        shown.assert_contains(part);
     }
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -343,46 +328,30 @@ async fn a_group_needs_a_catalog_and_on_standalone_a_size() {
         assert_eq!(refused.json["errors"][0]["field"], missing);
         body["config"][key] = json!(value);
     }
-    assert_eq!(node.client.put(BI, &body.to_string()).await.status, 201);
-    node.stop().await;
-}
-
-#[tokio::test]
-async fn a_session_refuses_a_pool_of_another_group() {
-    let node = node_with("{}").await;
-    let (client, path) = (&node.client, "/api/v1/sessions/ann/statements?wait=0");
-    client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
-    assert_eq!(
-        client.post(path, &query_in("interactive")).await.status,
-        202
-    );
-    client
-        .post(path, &query_in("default"))
+    node.client
+        .put(BI, &body.to_string())
         .await
-        .assert_problem(400, "other-server-group");
-    node.stop().await;
+        .assert_status(201);
 }
 
 #[tokio::test]
 async fn each_group_has_its_own_shared_default_session() {
     let mut config = launching();
     config.session.mode = Mode::Shared;
-    let node = TestNode::start_as(Mode::Shared, HttpOptions::default(), config).await;
-    let (client, path) = (&node.client, "/api/v1/sessions/default/statements?wait=0");
-    node.make_session("default").await;
+    let node = TestNode::with(config).await;
+    let client = &node.client;
     client.put(BI, "{}").await;
     client.patch(POOL, r#"{"serverGroup": "bi"}"#).await;
     for (pool, session) in [("interactive", "default.bi"), ("default", "default")] {
-        let accepted = client.post(path, &query_in(pool)).await;
+        let accepted = submit(client, "default", pool).await;
         assert_eq!(accepted.json["sessionId"], session, "{}", accepted.text());
     }
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
     let node = node_with("{}").await;
-    let (server, caller) = (launch(&node).await, node.service.caller(Instant::now()));
+    let (server, caller) = (launch(&node).await, operator());
     for (reported, lacks) in [(None, false), (Some("sales"), false), (Some(""), true)] {
         node.service
             .options()
@@ -391,7 +360,6 @@ async fn a_group_says_when_a_server_reports_a_catalog_of_its_own() {
         let groups = node.service.servers.server_groups(&caller).await.unwrap();
         assert_eq!(groups[1].lacks_shared_catalog, lacks, "{reported:?}");
     }
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -399,11 +367,10 @@ async fn a_group_says_when_a_server_forgets_operation_ids() {
     for forgets in [false, true] {
         let node = node_with("{}").await;
         open_ann(&node, !forgets).await;
-        let caller = node.service.caller(Instant::now());
+        let caller = operator();
         let groups = node.service.servers.server_groups(&caller).await.unwrap();
         let reported: Vec<_> = groups.iter().map(|it| it.forgets_operations).collect();
         assert_eq!(reported, [false, forgets]);
-        node.stop().await;
     }
 }
 
@@ -436,7 +403,6 @@ async fn a_secret_pins_its_server_unless_the_group_has_a_shared_folder() {
         .await;
         let group = node.client.get(BI).await.json;
         assert_eq!(group["servers"][0]["pinnedBy"][0]["loses"].as_str(), loses);
-        node.stop().await;
     }
 }
 
@@ -471,5 +437,4 @@ async fn only_the_first_driver_with_the_secret_is_admitted_and_counts_as_alive()
             "{report}"
         );
     }
-    node.stop().await;
 }

@@ -1,6 +1,6 @@
 //! The HTTP server on a real port: limits before the router, and shutdown.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use libra_coordinator::port_services;
 use libra_front::serve_http;
@@ -24,7 +24,7 @@ struct Served {
 
 async fn served() -> Served {
     let options = HttpOptions {
-        shutdown_grace: Duration::from_secs(5),
+        shutdown_grace: Duration::from_secs(600),
         ..HttpOptions::default()
     };
     let node = TestNode::start(Mode::Isolated, options.clone()).await;
@@ -80,31 +80,27 @@ async fn headers_that_are_too_long_get_a_problem_over_the_wire() {
     assert!(nonsense.starts_with("HTTP/1.1 400"), "{nonsense}");
     served.stop.cancel();
     served.server.await.unwrap();
-    served.node.stop().await;
 }
 
 #[tokio::test]
 async fn a_stop_lets_running_requests_end_and_takes_no_new_ones() {
     let served = served().await;
-    let submitted = "/api/v1/sessions/a/statements?wait=0";
-    served.node.client.post(submitted, r#"{"code":"a"}"#).await;
+    served.node.client.query_in("a").await;
     let poll = served
         .connect(&get("/api/v1/statements/job-1?wait=1.5", ""))
         .await;
     let idle = TcpStream::connect(served.address).await.unwrap();
     let alive = whole(served.connect(&get("/actuator/health/liveness", "")).await).await;
     assert!(alive.starts_with("HTTP/1.1 200"), "{alive}");
-    let begin = Instant::now();
+
     served.stop.cancel();
     let answer = whole(poll).await;
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    served.server.await.unwrap();
-    assert!(
-        begin.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        begin.elapsed()
-    );
+    // The idle connection must not make the server wait for `shutdown_grace`.
+    timeout(Duration::from_secs(8), served.server)
+        .await
+        .unwrap()
+        .unwrap();
     assert!(TcpStream::connect(served.address).await.is_err());
     drop(idle);
-    served.node.stop().await;
 }

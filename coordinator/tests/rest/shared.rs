@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use crate::rest::client::SUBMIT;
 use crate::rest::node::TestNode;
 
 #[tokio::test]
@@ -18,27 +19,22 @@ async fn a_statement_goes_all_its_way() {
         "timeoutSeconds": 60
     });
     let client = &node.client;
-    let submitted = client
-        .post(
-            "/api/v1/sessions/default/statements?wait=0",
-            &body.to_string(),
-        )
-        .await;
-    assert_eq!(submitted.status, 202, "{}", submitted.text());
+    let submitted = client.post(SUBMIT, &body.to_string()).await;
+    submitted.assert_status(202);
     let location = "/api/v1/sessions/default/statements/job-1";
     assert_eq!(submitted.header("location"), location);
-    let statement = &submitted.json;
-    assert_eq!(
-        statement["state"], "running",
-        "there was room, and the session is open"
+    // It runs at once, because there is room and the session is open.
+    submitted.assert_has(json!({
+        "state": "running", "pool": "interactive", "user": "alice", "description": "d", "ownerNodeId": 1
+    }));
+    assert!(
+        submitted.json["submittedAt"]
+            .as_str()
+            .unwrap()
+            .ends_with('Z')
     );
-    assert_eq!(statement["pool"], "interactive");
-    assert_eq!(statement["user"], "alice");
-    assert_eq!(statement["description"], "d");
-    assert_eq!(statement["ownerNodeId"], 1);
-    assert!(statement["submittedAt"].as_str().unwrap().ends_with('Z'));
 
-    let session = client.get("/api/v1/sessions/default").await.json;
+    let session = client.session("default").await.json;
     assert_eq!(session["state"], "busy");
     assert_eq!(
         session["statements"],
@@ -54,28 +50,20 @@ async fn a_statement_goes_all_its_way() {
     node.succeed_with(1, &[(&[1, 2], &[Some("a"), None]), (&[3], &[Some("c")])])
         .await;
     let ended = client.get(location).await;
-    assert_eq!(ended.status, 200);
-    assert_eq!(ended.json["state"], "succeeded");
-    assert_eq!(
-        ended.json["result"]["rows"],
-        json!([[1, "a"], [2, null], [3, "c"]])
-    );
-    assert_eq!(ended.json["result"]["rowCount"], 3);
-    assert_eq!(ended.json["result"]["truncated"], false);
+    ended.assert_status(200);
+
     let schema = json!([
         { "name": "id", "type": "bigint", "nullable": true },
         { "name": "name", "type": "string", "nullable": true }
     ]);
-    assert_eq!(ended.json["result"]["schema"], schema);
+    let rows = json!([[1, "a"], [2, null], [3, "c"]]);
+    let result = json!({ "schema": schema, "rows": rows, "rowCount": 3, "truncated": false });
+    ended.assert_has(json!({ "state": "succeeded", "result": result }));
     assert!(ended.json["executionTimeMs"].is_u64() && ended.json["queueTimeMs"].is_u64());
     let short = client.get("/api/v1/statements/job-1?rows=1").await.json;
     assert_eq!(short["result"]["rows"], json!([[1, "a"]]));
     assert_eq!(short["result"]["next"], 1);
-    assert_eq!(
-        client.get("/api/v1/sessions/default").await.json["state"],
-        "idle"
-    );
-    node.stop().await;
+    assert_eq!(client.session("default").await.json["state"], "idle");
 }
 
 #[tokio::test]
@@ -85,7 +73,7 @@ async fn a_submit_waits_for_the_end_but_no_longer_than_asked() {
     let body = r#"{"code":"SELECT 1"}"#;
     let begin = Instant::now();
     let uri = "/api/v1/sessions/default/statements?wait=0.3";
-    assert_eq!(client.post(uri, body).await.status, 202);
+    client.post(uri, body).await.assert_status(202);
     assert!(begin.elapsed() >= Duration::from_millis(300));
 
     let waiting = tokio::spawn(async move {
@@ -94,10 +82,11 @@ async fn a_submit_waits_for_the_end_but_no_longer_than_asked() {
             .await;
         (answer.status, answer.json)
     });
-    until(&node, "/api/v1/statements/job-2?rows=0", |json| {
-        json["state"] == "running"
-    })
-    .await;
+    node.client
+        .get_until("/api/v1/statements/job-2?rows=0", |it| {
+            it.json["state"] == "running"
+        })
+        .await;
     node.succeed_without_rows(2).await;
     let (status, json) = waiting.await.unwrap();
     assert_eq!(status, 200);
@@ -112,17 +101,10 @@ async fn a_submit_waits_for_the_end_but_no_longer_than_asked() {
     assert_eq!(failed["state"], "failed");
     assert_eq!(failed["error"]["errorClass"], "TABLE_OR_VIEW_NOT_FOUND");
     assert_eq!(failed["error"]["sqlState"], "42P01");
-    let result = node.client.get("/api/v1/statements/job-1/result").await;
-    result.assert_problem(409, "statement-failed");
-    node.stop().await;
-}
-
-async fn until(node: &TestNode, uri: &str, is_reached: impl Fn(&serde_json::Value) -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while !is_reached(&node.client.get(uri).await.json) {
-        assert!(Instant::now() < deadline, "{uri}");
-        tokio::task::yield_now().await;
-    }
+    node.client
+        .get("/api/v1/statements/job-1/result")
+        .await
+        .assert_problem(409, "statement-failed");
 }
 
 #[tokio::test]
@@ -134,33 +116,30 @@ async fn cancel_is_an_intent_and_ended_statements_stay_as_they_are() {
     }
     let path = |job: u64| format!("/api/v1/sessions/default/statements/job-{job}/cancel");
     let running = client.post(&path(1), "").await;
-    assert_eq!(
-        (running.status.as_u16(), &running.json["state"]),
-        (200, &json!("running"))
-    );
+    running
+        .assert_status(200)
+        .assert_has(json!({ "state": "running" }));
     assert!(running.json["cancelRequestedAt"].is_string());
     let again = client.post(&path(1), "{}").await.json;
     assert_eq!(
         again["cancelRequestedAt"],
         running.json["cancelRequestedAt"]
     );
-    let queued = client
-        .post("/api/v1/statements/job-3/cancel", "")
-        .await
-        .json;
+    let queued = client.cancel(3).await.json;
     assert_eq!(queued["state"], "cancelled");
-    let unchanged = client.post("/api/v1/statements/job-3/cancel", "").await;
+    let unchanged = client.cancel(3).await;
     assert_eq!((unchanged.status.as_u16(), unchanged.json), (200, queued));
     node.end_cancelled(1).await;
-    let ended = client.get("/api/v1/statements/job-1").await.json;
+    let ended = client.statement(1).await.json;
     assert_eq!(ended["state"], "cancelled");
     client
-        .post("/api/v1/statements/job-9/cancel", "")
+        .cancel(9)
         .await
         .assert_problem(404, "statement-not-found");
-    let elsewhere = client.get("/api/v1/sessions/other/statements/job-1").await;
-    elsewhere.assert_problem(404, "statement-not-found");
-    node.stop().await;
+    client
+        .get("/api/v1/sessions/other/statements/job-1")
+        .await
+        .assert_problem(404, "statement-not-found");
 }
 
 #[tokio::test]
@@ -171,42 +150,52 @@ async fn lists_go_from_the_newest_and_filter() {
         client.submit("SELECT 1").await;
     }
     node.succeed_with(1, &[(&[1], &[None])]).await;
-    let ids = |answer: &crate::rest::client::Answer| -> Vec<String> {
-        let statements = answer.json["statements"].as_array().unwrap();
-        statements
-            .iter()
-            .map(|s| s["jobId"].as_str().unwrap().to_owned())
-            .collect()
-    };
-    let first = client.get("/api/v1/statements?limit=3").await;
-    assert_eq!(ids(&first), ["job-4", "job-3", "job-2"]);
-    assert_eq!(first.json["next"], "job-2");
-    let rest = client.get("/api/v1/statements?limit=3&after=job-2").await;
-    assert_eq!(ids(&rest), ["job-1"]);
-    assert!(rest.json.get("next").is_none());
-    assert!(rest.json["statements"][0]["result"].get("rows").is_none());
-    assert_eq!(rest.json["statements"][0]["result"]["rowCount"], 1);
-    let exact = client.get("/api/v1/statements?limit=4").await;
-    assert!(exact.json.get("next").is_none(), "nothing is left");
-    let own = "/api/v1/sessions/default/statements";
+    for (path, jobs, next) in [
+        (
+            "statements?limit=3",
+            &["job-4", "job-3", "job-2"][..],
+            Some("job-2"),
+        ),
+        ("statements?limit=3&after=job-2", &["job-1"], None),
+        (
+            "statements?limit=4",
+            &["job-4", "job-3", "job-2", "job-1"],
+            None,
+        ),
+        (
+            "statements?session=default&limit=1",
+            &["job-4"],
+            Some("job-4"),
+        ),
+        (
+            "sessions/default/statements?state=succeeded",
+            &["job-1"],
+            None,
+        ),
+        (
+            "sessions/default/statements?state=running",
+            &["job-2"],
+            None,
+        ),
+        ("sessions/default/statements?pool=interactive", &[], None),
+    ] {
+        let list = client.get(&format!("/api/v1/{path}")).await;
+        assert_eq!(list.each("statements", "jobId"), json!(jobs), "{path}");
+        assert_eq!(
+            list.json.get("next").cloned(),
+            next.map(Into::into),
+            "{path}"
+        );
+    }
+    let all = client.get("/api/v1/statements").await;
     assert_eq!(
-        ids(&client.get(&format!("{own}?state=succeeded")).await),
-        ["job-1"]
+        all.assert_lacks(r#""rows""#).json["statements"][3]["result"]["rowCount"],
+        1
     );
-    assert_eq!(
-        ids(&client.get(&format!("{own}?state=running")).await),
-        ["job-2"]
-    );
-    assert!(ids(&client.get(&format!("{own}?pool=interactive")).await).is_empty());
-    assert_eq!(
-        ids(&client
-            .get("/api/v1/statements?session=default&limit=1")
-            .await),
-        ["job-4"]
-    );
-    let unknown = client.get("/api/v1/sessions/nobody/statements").await;
-    unknown.assert_problem(404, "session-not-found");
-    node.stop().await;
+    client
+        .get("/api/v1/sessions/nobody/statements")
+        .await
+        .assert_problem(404, "session-not-found");
 }
 
 #[tokio::test]
@@ -215,36 +204,36 @@ async fn the_same_key_gives_the_same_statement() {
     let client = &node.client;
     let uri = "/api/v1/sessions/default/statements";
     let key = [("idempotency-key", "k-1")];
-    let (now, soon) = (format!("{uri}?wait=0"), format!("{uri}?wait=0.1"));
-    let first = client.post_with(&now, r#"{"code":"a","pool":"default"}"#, &key);
+    let soon = format!("{uri}?wait=0.1");
+    let first = client.post_with(SUBMIT, r#"{"code":"a","pool":"default"}"#, &key);
     let copy = client.post_with(&soon, r#"{ "pool":"default", "code":"a" }"#, &key);
     let (first, copy) = tokio::join!(first, copy);
     assert_eq!(first.json["jobId"], "job-1");
     assert_eq!(copy.json["jobId"], "job-1", "copies in flight are one");
-    let other = client
-        .post_with(&format!("{uri}?wait=0"), r#"{"code":"b"}"#, &key)
-        .await;
-    other.assert_problem(422, "idempotency-mismatch");
+    client
+        .post_with(SUBMIT, r#"{"code":"b"}"#, &key)
+        .await
+        .assert_problem(422, "idempotency-mismatch");
     let refused = [("idempotency-key", "k-2")];
-    let wrong_pool = client
+    client
         .post_with(uri, r#"{"code":"a","pool":"no"}"#, &refused)
-        .await;
-    wrong_pool.assert_problem(400, "invalid-request");
-    let then = client
-        .post_with(&format!("{uri}?wait=0"), r#"{"code":"c"}"#, &refused)
-        .await;
+        .await
+        .assert_problem(400, "invalid-request");
+    let then = client.post_with(SUBMIT, r#"{"code":"c"}"#, &refused).await;
     assert_eq!(then.status, 202, "a refused request consumes no key");
     assert_eq!(then.json["jobId"], "job-2");
     node.succeed_without_rows(1).await;
-    let late = client
-        .post_with(uri, r#"{"code":"a","pool":"default"}"#, &key)
-        .await;
-    assert_eq!(
-        (late.status.as_u16(), &late.json["jobId"]),
-        (200, &json!("job-1"))
-    );
-    assert_eq!(late.header("idempotent-replayed"), "true");
-    node.stop().await;
+    // The second repetition finds the statement in the history.
+    for _ in 0..2 {
+        let late = client
+            .post_with(uri, r#"{"code":"a","pool":"default"}"#, &key)
+            .await;
+        late.assert_status(200)
+            .assert_has(json!({ "jobId": "job-1" }));
+        assert_eq!(late.header("idempotent-replayed"), "true");
+        assert_eq!(late.json["state"], "succeeded");
+        node.retire_all().await;
+    }
 }
 
 #[tokio::test]
@@ -256,21 +245,21 @@ async fn the_one_session_of_shared_mode() {
         .await
         .assert_problem(409, "mode-shared");
     client
-        .delete("/api/v1/sessions/default")
+        .close_session("default")
         .await
         .assert_problem(409, "mode-shared");
     client
-        .delete("/api/v1/sessions/other")
+        .close_session("other")
         .await
         .assert_problem(404, "session-not-found");
     client
-        .get("/api/v1/sessions/other")
+        .session("other")
         .await
         .assert_problem(404, "session-not-found");
-    let submit = client
+    client
         .post("/api/v1/sessions/other/statements", r#"{"code":"a"}"#)
-        .await;
-    submit.assert_problem(404, "session-not-found");
+        .await
+        .assert_problem(404, "session-not-found");
     let list = client.get("/api/v1/sessions").await.json;
     assert_eq!(list["total"], 1);
     assert_eq!(list["sessions"][0]["sessionId"], "default");
@@ -279,27 +268,24 @@ async fn the_one_session_of_shared_mode() {
         list["sessions"][0]["owner"],
         json!({ "nodeId": 1, "http": "127.0.0.1:8080" })
     );
-    node.stop().await;
 }
 
 #[tokio::test]
 async fn a_reset_is_told_once_in_a_header() {
     let node = TestNode::shared().await;
     node.reset_session("default").await;
-    let body = r#"{"code":"a"}"#;
-    let uri = "/api/v1/sessions/default/statements?wait=0";
-    let first = node.client.post(uri, body).await;
+
+    let first = node.client.query_in("default").await;
     assert!(
         first.header("libra-session-reset").ends_with('Z'),
         "{:?}",
         first.headers
     );
-    let second = node.client.post(uri, body).await;
+    let second = node.client.query_in("default").await;
     assert_eq!(second.header("libra-session-reset"), "");
-    let session = node.client.get("/api/v1/sessions/default").await.json;
+    let session = node.client.session("default").await.json;
     assert_eq!(session["resets"][0]["oldSparkSessionId"], "spark-default");
     assert_eq!(session["resets"][0]["reason"], "the server restarted");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -318,11 +304,17 @@ async fn pools_are_listed_set_and_deleted() {
     assert_eq!(pools["pools"][0], default);
     let body = r#"{"weight":3,"minShare":4,"schedulingMode":"FIFO","maxRunning":5}"#;
     let made = client.put("/api/v1/pools/nightly", body).await;
-    assert_eq!(made.status, 201, "{}", made.text());
+    made.assert_status(201);
     assert_eq!(made.header("location"), "/api/v1/pools/nightly");
     assert_eq!(made.json["maxRunning"], 5);
-    assert_eq!(client.put("/api/v1/pools/nightly", body).await.status, 200);
-    assert_eq!(client.delete("/api/v1/pools/nightly").await.status, 204);
+    client
+        .put("/api/v1/pools/nightly", body)
+        .await
+        .assert_status(200);
+    client
+        .delete("/api/v1/pools/nightly")
+        .await
+        .assert_status(204);
     client
         .delete("/api/v1/pools/nightly")
         .await
@@ -332,14 +324,11 @@ async fn pools_are_listed_set_and_deleted() {
         .await
         .assert_problem(409, "pool-protected");
     let held = r#"{"code":"a","pool":"interactive"}"#;
-    client
-        .post("/api/v1/sessions/default/statements?wait=0", held)
-        .await;
+    client.post(SUBMIT, held).await;
     client
         .delete("/api/v1/pools/interactive")
         .await
         .assert_problem(409, "pool-in-use");
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -355,7 +344,6 @@ async fn of_callers_that_put_a_pool_at_once_one_made_it() {
         statuses.sort_unstable();
         assert_eq!(statuses, [200, 200, 201]);
     }
-    node.stop().await;
 }
 
 #[tokio::test]
@@ -364,8 +352,7 @@ async fn the_cluster_is_shown_locally() {
     let answer = node.client.get("/api/v1/cluster").await;
     assert_eq!(answer.header("libra-stale"), "true");
     assert!(answer.header("libra-applied-index").parse::<u64>().unwrap() > 0);
-    assert_eq!(answer.json["clusterName"], "libra");
-    assert_eq!(answer.json["leader"], 1);
+    answer.assert_has(json!({ "clusterName": "libra", "leader": 1 }));
     let shown = &answer.json["nodes"][0];
     assert_eq!(
         (&shown["role"], &shown["state"]),
@@ -377,7 +364,6 @@ async fn the_cluster_is_shown_locally() {
         let stale = node.client.get(&format!("/api/v1/{path}?stale=true")).await;
         assert_eq!(stale.header("libra-stale"), "true", "{path}");
     }
-    let fresh = node.client.get("/api/v1/sessions/default").await;
+    let fresh = node.client.session("default").await;
     assert_eq!(fresh.header("libra-stale"), "");
-    node.stop().await;
 }

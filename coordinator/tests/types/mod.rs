@@ -153,14 +153,17 @@ async fn real_every_type_has_its_name_and_its_form() {
 /// The schema must name each type as Spark's `DESCRIBE` does.
 #[tokio::test]
 async fn real_types_are_named_as_describe_names_them() {
+    let all = [PLAIN, TEMPORAL, NESTED].concat();
+    let columns: Vec<_> = all.iter().map(|it| format!("{} AS c", it.0)).collect();
+    let expected = all.iter().map(|it| serde_json::json!(["c", it.1, null]));
     let mut bench = Bench::new(UNLIMITED).await;
-    for (sql, kind, _) in [PLAIN, TEMPORAL, NESTED].concat() {
-        let reader = bench
-            .run(&format!("DESCRIBE QUERY SELECT {sql} AS c"))
-            .await;
-        let expected = serde_json::json!([["c", kind, null]]);
-        assert_eq!(json(&reader).await, expected.to_string(), "{sql}");
-    }
+    let reader = bench
+        .run(&format!("DESCRIBE QUERY SELECT {}", columns.join(", ")))
+        .await;
+    assert_eq!(
+        json(&reader).await,
+        serde_json::Value::from_iter(expected).to_string()
+    );
 }
 
 #[tokio::test]
