@@ -70,7 +70,7 @@ async fn health_metrics_and_prometheus() {
 }
 
 #[tokio::test]
-async fn the_document_knows_every_route() {
+async fn openapi_describes_the_routes_of_the_contract() {
     let node = TestNode::shared().await;
     let document = node.client.get("/api-docs").await;
     document.assert_status(200);
@@ -110,7 +110,7 @@ async fn the_document_knows_every_route() {
 }
 
 #[tokio::test]
-async fn the_page_of_the_document_needs_nothing_from_outside() {
+async fn swagger_ui_loads_no_external_resources() {
     let node = TestNode::shared().await;
     for path in ["/swagger-ui", "/swagger-ui/", "/swagger-ui/index.html"] {
         let page = node.client.get(path).await;

@@ -77,7 +77,7 @@ async fn all_pages_are_there_for_browsers_only() {
 }
 
 #[tokio::test]
-async fn script_and_style_are_kept_for_ever_if_they_are_the_ones_asked_for() {
+async fn only_assets_with_the_current_hash_are_cached() {
     let node = TestNode::shared().await;
     let page = page(&node.client, "/").await;
     let names = page
@@ -393,7 +393,7 @@ async fn everybody_sees_what_the_api_would_show_them() {
 }
 
 #[tokio::test]
-async fn a_page_is_told_of_changes() {
+async fn the_live_stream_reports_changes() {
     use http_body_util::BodyExt as _;
     let node = TestNode::shared().await;
     let stream = request(

@@ -8,7 +8,7 @@ use crate::rest::client::request;
 use crate::rest::node::TestNode;
 
 #[tokio::test]
-async fn methods_are_named_head_is_get_and_options_has_no_body() {
+async fn routes_support_allow_head_and_options() {
     let node = TestNode::shared().await;
     let client = &node.client;
     for (path, allow) in [
@@ -81,7 +81,7 @@ async fn request_ids_are_taken_over_or_made() {
 }
 
 #[tokio::test]
-async fn browsers_of_other_origins_are_let_in_only_where_configured() {
+async fn cors_allows_only_configured_origins() {
     let origin = [
         ("origin", "https://a.example"),
         ("access-control-request-method", "POST"),

@@ -110,7 +110,7 @@ async fn a_public_node_requires_tokens_even_if_its_cluster_has_run_without() {
 }
 
 #[tokio::test]
-async fn a_cluster_with_a_chosen_token_stays_closed() {
+async fn the_bootstrap_token_counts_only_after_its_commit() {
     let mut config = Config::default();
     let http = "10.0.0.1:8080".parse().unwrap();
     config.node.listen.insert(Port::Http, http);
@@ -172,7 +172,7 @@ async fn until_refused(client: &Client, path: &str) {
 }
 
 #[tokio::test]
-async fn an_expired_token_reaches_what_it_began_for_some_time_and_nothing_else() {
+async fn an_expired_token_reaches_only_its_statements_for_a_grace_period() {
     let mut config = guarded();
     config.security.expired_grace = Duration::from_secs(4);
     let node = TestNode::with(config).await;
@@ -204,7 +204,7 @@ async fn an_expired_token_reaches_what_it_began_for_some_time_and_nothing_else()
 }
 
 #[tokio::test]
-async fn an_answer_breaks_off_when_its_token_is_revoked() {
+async fn revoking_a_token_ends_its_streams_polls_and_statements() {
     let node = TestNode::with(guarded()).await;
     let (revoked, kept) = (node.user("alice").await, node.user("alice").await);
     revoked.submit("SELECT 1").await;

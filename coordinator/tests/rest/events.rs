@@ -130,7 +130,7 @@ async fn a_statement_is_followed_to_its_end() {
 }
 
 #[tokio::test]
-async fn a_reset_is_told_and_a_drained_node_lets_go() {
+async fn streams_report_a_session_reset_and_end_on_drain() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
     node.client.submit("SELECT 2").await;
@@ -150,7 +150,7 @@ async fn a_reset_is_told_and_a_drained_node_lets_go() {
 }
 
 #[tokio::test]
-async fn silence_is_broken_by_comments() {
+async fn an_idle_stream_gets_keep_alive_comments() {
     let options = HttpOptions {
         keep_alive_interval: Duration::from_millis(50),
         ..HttpOptions::default()

@@ -92,7 +92,7 @@ async fn a_submit_right_after_a_delete_opens_the_session_anew() {
 }
 
 #[tokio::test]
-async fn after_a_delete_its_place_is_free_at_once() {
+async fn a_closing_session_does_not_count_against_the_limit() {
     let node = TestNode::isolated().await;
     let client = &node.client;
 

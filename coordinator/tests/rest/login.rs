@@ -351,7 +351,7 @@ async fn single_sign_on_refuses_what_belongs_to_another_login() {
 }
 
 #[tokio::test]
-async fn without_its_provider_a_node_says_so() {
+async fn single_sign_on_reports_an_unavailable_provider() {
     let provider = Provider::start().await;
     let mut config = provider.config();
     config.security.jwt.issuer = format!("{}/away", provider.url);

@@ -36,7 +36,7 @@ async fn a_kept_profile_needs_no_spark() {
 }
 
 #[tokio::test]
-async fn who_asks_for_an_unknown_plan_learns_why() {
+async fn a_missing_profile_has_a_reason() {
     let node = TestNode::shared().await;
     let all = "/api/v1/statements";
     node.client

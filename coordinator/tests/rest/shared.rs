@@ -8,7 +8,7 @@ use crate::rest::client::SUBMIT;
 use crate::rest::node::TestNode;
 
 #[tokio::test]
-async fn a_statement_goes_all_its_way() {
+async fn a_statement_shows_its_state_from_submit_to_result() {
     let node = TestNode::shared().await;
     let body = json!({
         "code": "SELECT 1",
@@ -237,7 +237,7 @@ async fn the_same_key_gives_the_same_statement() {
 }
 
 #[tokio::test]
-async fn the_one_session_of_shared_mode() {
+async fn shared_mode_has_only_the_session_default() {
     let node = TestNode::shared().await;
     let client = &node.client;
     client
@@ -332,7 +332,7 @@ async fn pools_are_listed_set_and_deleted() {
 }
 
 #[tokio::test]
-async fn of_callers_that_put_a_pool_at_once_one_made_it() {
+async fn only_one_of_concurrent_puts_creates_the_pool() {
     let node = TestNode::shared().await;
     let client = &node.client;
     let body = r#"{"weight":3,"minShare":4,"schedulingMode":"FIFO"}"#;

@@ -3,73 +3,57 @@
 //! The real clients are in `real/livy`; this file has what they rely on.
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Api, Cluster, Libra, Reply, libra, until, until_some};
+use libra_tests::harness::{Cluster, Libra, libra, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use libra_tests::stub::master::StubMaster;
-use reqwest::Method;
 use serde_json::{Value, json};
 
-/// A client of one coordinator's port for Livy.
-struct Livy(Api);
+use crate::support::{Client, assert_contains, livy_port, one_node};
 
-impl Livy {
-    fn of(node: &Libra) -> Result<Self> {
-        let base = format!("http://127.0.0.1:{}", node.livy());
-        Ok(Self(Api::new(&base)?))
-    }
+fn livy_of(node: &Libra) -> Result<Client> {
+    Ok(Client::new(&livy_port(node)?))
+}
 
-    async fn post(&self, path: &str, body: &Value) -> Result<Reply> {
-        let request = self.0.request(Method::POST, path).json(body);
-        self.0.send(request).await
-    }
+/// Waits until a session, a statement or a batch has this state, and returns it.
+async fn until_state(livy: &Client, path: &str, state: &str) -> Result<Value> {
+    until_some(&format!("{path} to be {state}"), TIME_LIMIT, || async {
+        let shown = livy.get(path).await?;
+        Ok((shown["state"] == state).then_some(shown))
+    })
+    .await
+}
 
-    async fn get(&self, path: &str) -> Result<Value> {
-        self.0.get(path).await?.json(&[200])
-    }
+async fn output_of(livy: &Client, statement: &str) -> Result<Value> {
+    Ok(until_state(livy, statement, "available").await?["output"].take())
+}
 
-    /// Creates a session or a statement, and returns its path.
-    async fn create(&self, path: &str, body: &Value) -> Result<String> {
-        let reply = self.post(path, body).await?;
-        let created: Value = reply.json(&[201])?;
-        let id = created["id"].as_u64().context("the id is no number")?;
-        let location = reply.header("location").context("no location")?;
-        ensure!(location == format!("{path}/{id}"), "{location}");
-        Ok(location.to_owned())
-    }
+/// Runs a statement, and returns its output.
+async fn run(livy: &Client, session: &str, code: &str) -> Result<Value> {
+    let body = json!({"code": code, "kind": "sql"});
+    output_of(
+        livy,
+        &livy.create(&format!("{session}/statements"), &body).await?,
+    )
+    .await
+}
 
-    async fn until_idle(&self, session: &str) -> Result<()> {
-        until_some("the session to be idle", TIME_LIMIT, || async {
-            let state = self.get(&format!("{session}/state")).await?;
-            Ok((state["state"] == "idle").then_some(()))
-        })
-        .await
-    }
-
-    /// Runs a statement, and returns its output.
-    async fn run(&self, session: &str, code: &str) -> Result<Value> {
-        let body = json!({"code": code, "kind": "sql"});
-        let statement = self.create(&format!("{session}/statements"), &body).await?;
-        until_some("the statement to end", TIME_LIMIT, || async {
-            let shown = self.get(&statement).await?;
-            let is_available = shown["state"] == "available";
-            Ok(is_available.then(|| shown["output"].clone()))
-        })
-        .await
-    }
+/// The field `msg` of a response with this status.
+async fn message(livy: &Client, request: &str, status: u16) -> Result<String> {
+    let body: Value = livy.send(request).await?.json(&[status])?;
+    Ok(body["msg"].as_str().context("no message")?.to_owned())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sql_sessions_answer_as_livy_does() -> Result<()> {
-    let stub = stub().await?;
-    let node = Libra::on(stub.connection_string()).start().await?;
-    let livy = Livy::of(&node)?;
+    let (_stub, node) = one_node(&[]).await?;
+    let livy = livy_of(&node)?;
     ensure!(livy.get("/version").await?["version"] == "0.9.0-incubating");
 
     let session = json!({
         "kind": "sql", "driverMemory": "1g", "conf": {"spark.sql.shuffle.partitions": 3}, "proxyUser": "ann"
     });
     let session = livy.create("/sessions", &session).await?;
-    livy.until_idle(&session).await?;
+    until_state(&livy, &format!("{session}/state"), "idle").await?;
     let shown = livy.get(&session).await?;
     ensure!(
         shown["kind"] == "sql" && shown["proxyUser"] == "ann",
@@ -83,7 +67,7 @@ async fn sql_sessions_answer_as_livy_does() -> Result<()> {
     ensure!(own.conf["spark.sql.shuffle.partitions"] == "3");
     ensure!(!own.conf.contains_key("spark.driver.memory"));
 
-    let output = livy.run(&session, "SELECT 1").await?;
+    let output = run(&livy, &session, "SELECT 1").await?;
     ensure!(output["status"] == "ok", "{output}");
     let table = &output["data"]["application/json"];
     ensure!(table["data"] == json!([[1]]), "{table}");
@@ -93,46 +77,37 @@ async fn sql_sessions_answer_as_livy_does() -> Result<()> {
         "{column}"
     );
 
-    let output = livy.run(&session, "SELECT * FROM missing").await?;
+    let output = run(&livy, &session, "SELECT * FROM missing").await?;
     ensure!(output["status"] == "error", "{output}");
-    let message = output["evalue"].as_str().unwrap_or_default();
     ensure!(
-        message.starts_with("[TABLE_OR_VIEW_NOT_FOUND]"),
-        "{message}"
+        output["evalue"]
+            .as_str()
+            .is_some_and(|it| it.starts_with("[TABLE_OR_VIEW_NOT_FOUND]")),
+        "{output}"
     );
 
     // A statement that somebody has cancelled ends as `available`, too: many clients wait for no other state.
     let statements = format!("{session}/statements");
     let long = json!({"code": "/* stub: hang */ SELECT 1"});
     let running = livy.create(&statements, &long).await?;
-    let cancelled = livy
-        .post(&format!("{running}/cancel"), &Value::Null)
-        .await?;
-    ensure!(cancelled.json::<Value>(&[200])?["msg"] == "canceled");
-    let output = until_some("the statement to end", TIME_LIMIT, || async {
-        let shown = livy.get(&running).await?;
-        Ok((shown["state"] == "available").then(|| shown["output"].clone()))
-    });
-    ensure!(output.await?["status"] == "error");
+    assert_eq!(
+        message(&livy, &format!("POST {running}/cancel"), 200).await?,
+        "canceled"
+    );
+    ensure!(output_of(&livy, &running).await?["status"] == "error");
 
-    let delete = livy.0.request(Method::DELETE, &session);
-    ensure!(livy.0.send(delete).await?.json::<Value>(&[200])?["msg"] == "deleted");
-    for path in [session.as_str(), "/sessions/1"] {
-        let error: Value = livy.0.get(path).await?.json(&[404])?;
-        let number = path.rsplit('/').next().unwrap_or_default();
-        ensure!(
-            error["msg"] == format!("Session '{number}' not found."),
-            "{error}"
+    assert_eq!(
+        message(&livy, &format!("DELETE {session}"), 200).await?,
+        "deleted"
+    );
+    for number in [session.trim_start_matches("/sessions/"), "1"] {
+        assert_eq!(
+            message(&livy, &format!("GET /sessions/{number}"), 404).await?,
+            format!("Session '{number}' not found.")
         );
     }
-    let python = livy.post("/sessions", &json!({"kind": "pyspark"})).await?;
-    let error: Value = python.json(&[400])?;
-    ensure!(
-        error["msg"]
-            .as_str()
-            .is_some_and(|it| it.contains("SQL only")),
-        "{error}"
-    );
+    livy.answers(r#"POST /sessions {"kind": "pyspark"}"#, 400, "SQL only")
+        .await?;
     sessions_are_listed_and_found_by_name(&node).await
 }
 
@@ -144,54 +119,40 @@ fn each<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
 
 /// Two users have a session with the same name. Returns with both closed.
 async fn sessions_are_listed_and_found_by_name(node: &Libra) -> Result<()> {
-    let livy = Livy::of(node)?;
-    let send = async |user: &str, method: Method, path: &str, status: u16| {
-        let conf = json!({"spark.master": "yarn", "spark.job.description": "daily"});
-        let request = livy
-            .0
-            .request(method.clone(), path)
-            .basic_auth(user, Some(""));
-        let request = match method {
-            Method::POST => request.json(&json!({"name": "my etl", "conf": conf})),
-            _ => request,
-        };
-        livy.0.send(request).await?.json::<Value>(&[status])
-    };
-    let mut created = Vec::new();
-    for user in ["bob", "eve"] {
-        created.push((user, send(user, Method::POST, "/sessions", 201).await?));
+    let conf = json!({"spark.master": "yarn", "spark.job.description": "daily"});
+    let mut users = Vec::new();
+    for name in ["bob", "eve"] {
+        let user = Client::with_password(&livy_port(node)?, name, "");
+        let session = user
+            .json(&format!(
+                "POST /sessions {}",
+                json!({"name": "my etl", "conf": conf})
+            ))
+            .await?;
+        users.push((name, user, session));
     }
-    for (user, session) in &created {
-        ensure!(session["name"] == "my etl", "{session}");
-        let named = send(user, Method::GET, "/sessions/my%20etl", 200).await?;
-        ensure!(named["id"] == session["id"], "{named}");
-        let list = send(user, Method::GET, "/sessions", 200).await?;
-        ensure!(
-            list["total"] == 1 && each(&list["sessions"], "owner") == [*user],
-            "{list}"
+    for (name, user, session) in &users {
+        assert_eq!(session["name"], "my etl");
+        assert_eq!(user.get("/sessions/my%20etl").await?["id"], session["id"]);
+        assert_eq!(
+            each(&user.get("/sessions").await?["sessions"], "owner"),
+            [*name]
         );
-        let rest = send(user, Method::GET, "/sessions?from=1", 200).await?;
-        ensure!(
-            rest == json!({"from": 1, "total": 1, "sessions": []}),
-            "{rest}"
+        assert_eq!(
+            user.get("/sessions?from=1").await?,
+            json!({"from": 1, "total": 1, "sessions": []})
         );
-        let log = send(user, Method::GET, "/sessions/my%20etl/log?from=0", 200).await?;
-        let log = log["log"].to_string();
-        ensure!(
-            log.contains("spark.master") && log.contains("spark.job.description"),
-            "{log}"
+        let log = user.get("/sessions/my%20etl/log?from=0").await?;
+        assert_contains(
+            &log["log"].to_string(),
+            &["spark.master", "spark.job.description"],
         );
     }
-    for (user, _) in &created {
-        send(user, Method::DELETE, "/sessions/my%20etl", 200).await?;
+    for (_, user, _) in &users {
+        user.json("DELETE /sessions/my%20etl").await?;
     }
     until("the sessions to be closed", TIME_LIMIT, || async {
-        Ok(livy
-            .0
-            .get("/sessions/my%20etl")
-            .await?
-            .expect(&[404])
-            .is_ok())
+        Ok(livy_of(node)?.status("GET /sessions/my%20etl").await? == 404)
     })
     .await
 }
@@ -201,7 +162,7 @@ async fn sessions_are_listed_and_found_by_name(node: &Libra) -> Result<()> {
 async fn statements_of_a_session_run_in_order_whatever_fails() -> Result<()> {
     let stub = stub().await?;
     let mut cluster: Cluster = three_nodes(&stub).start().await?;
-    let livy = Livy::of(cluster.node(1)?)?;
+    let livy = livy_of(cluster.node(1)?)?;
     let session = livy
         .create("/sessions", &json!({"proxyUser": "ann"}))
         .await?;
@@ -219,10 +180,10 @@ async fn statements_of_a_session_run_in_order_whatever_fails() -> Result<()> {
         ("/* stub: delay_ms=300 */ SELECT 4", 1),
         ("SELECT 5", 2),
     ] {
-        let through = Livy::of(cluster.node(node)?)?;
+        let through = livy_of(cluster.node(node)?)?;
         paths.push(through.create(&statements, &json!({"code": code})).await?);
     }
-    ensure!(livy.run(&other, "SELECT 1").await?["status"] == "ok");
+    ensure!(run(&livy, &other, "SELECT 1").await?["status"] == "ok");
     let queued = cluster.api(1)?.statements("state=queued").await?.statements;
     let last = queued.first().context("nothing waits")?;
     let reason = json!(last.waiting_for);
@@ -233,19 +194,14 @@ async fn statements_of_a_session_run_in_order_whatever_fails() -> Result<()> {
 
     let owner = cluster.owner_of(&last.session_id).await?;
     cluster.kill9(owner)?;
-    let livy = Livy::of(cluster.node(cluster.others(owner)[0])?)?;
+    let livy = livy_of(cluster.node(cluster.others(owner)[0])?)?;
     let list = livy.get(&statements).await?;
     let expected = ["running", "waiting", "waiting", "waiting", "waiting"];
     ensure!(each(&list["statements"], "state") == expected, "{list}");
     for cancelled in [&paths[1], &paths[0]] {
-        livy.post(&format!("{cancelled}/cancel"), &Value::Null)
-            .await?
-            .expect(&[200])?;
+        livy.json(&format!("POST {cancelled}/cancel")).await?;
     }
-    until("the last statement to end", TIME_LIMIT, || async {
-        Ok(livy.get(&paths[4]).await?["state"] == "available")
-    })
-    .await?;
+    output_of(&livy, &paths[4]).await?;
     let list = livy.get(&statements).await?;
     let ran = [0, 2, 3, 4].map(|at| &list["statements"][at]);
     ensure!(
@@ -266,39 +222,23 @@ async fn statements_of_a_session_run_in_order_whatever_fails() -> Result<()> {
 
 /// Kills the leader between two calls. The next call waits for the new leader, and does not fail.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failover_is_a_late_answer() -> Result<()> {
+async fn a_failover_delays_requests_but_fails_none() -> Result<()> {
     let stub = stub().await?;
     let mut cluster: Cluster = three_nodes(&stub).start().await?;
     let leader = cluster.leader().await?;
     let other = cluster.others(leader)[0];
-    let session = Livy::of(cluster.node(leader)?)?
+    let session = livy_of(cluster.node(leader)?)?
         .create("/sessions", &json!({"kind": "sql"}))
         .await?;
-    let livy = Livy::of(cluster.node(other)?)?;
-    livy.until_idle(&session).await?;
+    let livy = livy_of(cluster.node(other)?)?;
+    until_state(&livy, &format!("{session}/state"), "idle").await?;
     let statements = format!("{session}/statements");
     let slow = json!({"code": "/* stub: delay_ms=3000 */ SELECT 1"});
     let statement = livy.create(&statements, &slow).await?;
     cluster.kill9(leader)?;
-    let output = until_some("the statement to end", TIME_LIMIT, || async {
-        let shown = livy.get(&statement).await?;
-        Ok((shown["state"] == "available").then(|| shown["output"].clone()))
-    });
-    ensure!(output.await?["status"] == "ok");
-    livy.run(&session, "SELECT 1").await?;
+    ensure!(output_of(&livy, &statement).await?["status"] == "ok");
+    run(&livy, &session, "SELECT 1").await?;
     Ok(())
-}
-
-impl Livy {
-    /// Waits until a batch has ended, and returns its state.
-    async fn end_of(&self, batch: &str) -> Result<String> {
-        until_some("the batch to end", TIME_LIMIT, || async {
-            let state = self.get(&format!("{batch}/state")).await?;
-            let state = state["state"].as_str().context("no state")?.to_owned();
-            Ok((!["starting", "running"].contains(&state.as_str())).then_some(state))
-        })
-        .await
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -306,7 +246,7 @@ async fn batches_answer_as_livy_does() -> Result<()> {
     let (stub, master) = (stub().await?, StubMaster::start().await?);
     let node = master.configure(Libra::on(stub.connection_string()));
     let node = node.start().await?;
-    let livy = Livy::of(&node)?;
+    let livy = livy_of(&node)?;
 
     // What Airflow sends: numbers as texts, and the name of a queue that Libra does not have.
     let lines: Vec<String> = (0..250).map(|n| format!("line {n}")).collect();
@@ -316,7 +256,7 @@ async fn batches_answer_as_livy_does() -> Result<()> {
     });
     let batch = livy.create("/batches", &body).await?;
     ensure!(batch == "/batches/1", "{batch}");
-    ensure!(livy.end_of(&batch).await? == "success");
+    until_state(&livy, &format!("{batch}/state"), "success").await?;
     let shown = livy.get(&batch).await?;
     ensure!(
         shown["appId"] == "app-stub" && shown["proxyUser"] == "airflow",
@@ -340,7 +280,7 @@ async fn batches_answer_as_livy_does() -> Result<()> {
 
     let failing = json!({"file": "local:/job.py", "args": ["ValueError: no rows", "exit=3"]});
     let failing = livy.create("/batches", &failing).await?;
-    ensure!(livy.end_of(&failing).await? == "dead");
+    until_state(&livy, &format!("{failing}/state"), "dead").await?;
     let log = livy.get(&format!("{failing}/log")).await?;
     let last = log["log"][1].as_str().unwrap_or_default();
     ensure!(
@@ -355,24 +295,26 @@ async fn batches_answer_as_livy_does() -> Result<()> {
         Ok(livy.get(&format!("{long}/log")).await?["total"] == 1)
     })
     .await?;
-    let deleted = livy.0.send(livy.0.request(Method::DELETE, &long)).await?;
-    ensure!(deleted.json::<Value>(&[200])?["msg"] == "deleted");
+    assert_eq!(
+        message(&livy, &format!("DELETE {long}"), 200).await?,
+        "deleted"
+    );
     ensure!(livy.get(&long).await?["state"] == "killed");
 
-    let error: Value = livy.post("/batches", &json!({})).await?.json(&[400])?;
     ensure!(
-        error["msg"]
-            .as_str()
-            .is_some_and(|it| it.ends_with("File is required.")),
-        "{error}"
+        message(&livy, "POST /batches {}", 400)
+            .await?
+            .ends_with("File is required.")
     );
-    let error: Value = livy.0.get("/batches/99/state").await?.json(&[404])?;
-    ensure!(error["msg"] == "Session '99' not found.", "{error}");
+    assert_eq!(
+        message(&livy, "GET /batches/99/state", 404).await?,
+        "Session '99' not found."
+    );
     usual_batches_are_accepted_listed_and_found_by_name(&livy).await?;
     submit_ends_as_the_program(&node).await
 }
 
-async fn usual_batches_are_accepted_listed_and_found_by_name(livy: &Livy) -> Result<()> {
+async fn usual_batches_are_accepted_listed_and_found_by_name(livy: &Client) -> Result<()> {
     let conf = json!({
         "spark.master": "yarn", "spark.submit.deployMode": "cluster", "spark.yarn.maxAppAttempts": 1,
         "spark.executor.extraJavaOptions": "-XX:+UseG1GC", "spark.ui.port": 4050
@@ -381,13 +323,15 @@ async fn usual_batches_are_accepted_listed_and_found_by_name(livy: &Livy) -> Res
     for id in [4, 5] {
         livy.create("/batches", &body).await?;
         ensure!(livy.get("/batches/daily").await?["id"] == id);
-        ensure!(livy.end_of("/batches/daily").await? == "success");
+        until_state(livy, "/batches/daily/state", "success").await?;
     }
     let log = livy.get("/batches/daily/log").await?;
     let first = "[Libra] spark.master is ignored, because Libra decides this";
     ensure!(log["total"] == 3 && log["log"][0] == first, "{log}");
-    let error: Value = livy.0.get("/batches/weekly").await?.json(&[404])?;
-    ensure!(error["msg"] == "Session 'weekly' not found.", "{error}");
+    assert_eq!(
+        message(livy, "GET /batches/weekly", 404).await?,
+        "Session 'weekly' not found."
+    );
     let page = livy.get("/batches?from=1&size=2").await?;
     ensure!(page["from"] == 1 && page["total"] == 5, "{page}");
     ensure!(
@@ -409,9 +353,10 @@ async fn submit_ends_as_the_program(node: &Libra) -> Result<()> {
     ensure!(succeeded.out == "2026-12-01\n", "{succeeded:?}");
     let failed = libra(&[&submit[..], &["KeyError: 'day'", "exit=7"]].concat()).await?;
     let failed = failed.expect(7)?;
-    for part in ["KeyError: 'day'", "exit code 7", "libra batches log batch-"] {
-        ensure!(failed.err.contains(part), "{failed:?}");
-    }
+    assert_contains(
+        &failed.err,
+        &["KeyError: 'day'", "exit code 7", "libra batches log batch-"],
+    );
     let list = libra(&["batches", "list", "--url", url, "--state", "failed"]).await?;
     let list = list.expect(0)?;
     ensure!(list.out.contains("job.py"), "{list:?}");

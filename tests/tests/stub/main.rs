@@ -19,6 +19,7 @@ mod server;
 mod servers;
 mod spark_conformance;
 mod sql;
+mod support;
 mod telemetry;
 mod tls;
 

@@ -1,9 +1,9 @@
 //! Libra behind a real nginx with only `proxy_pass` configured: events arrive at once. For all proxies, long polls
 //! end before the usual timeout, and idle connections can be reused.
 //!
-//! Needs nginx: on the path, or named by `LIBRA_TEST_NGINX`.
+//! `LIBRA_TEST_NGINX` must name the program nginx.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -13,7 +13,6 @@ use libra_tests::harness::{Api, GroupProcess, Libra, Statement, free_port, until
 use libra_tests::scene::{TIME_LIMIT, sql, stub};
 use reqwest::Method;
 use serde_json::json;
-use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -23,24 +22,6 @@ const SHORTEST_PROXY_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Time for which load balancers usually keep an idle connection.
 const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(50);
-
-struct Nginx {
-    api: Api,
-    _process: GroupProcess,
-    _dir: TempDir,
-}
-
-fn nginx_binary() -> Result<PathBuf> {
-    if let Some(given) = std::env::var_os("LIBRA_TEST_NGINX") {
-        return Ok(given.into());
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let places = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
-    places
-        .map(|place| place.join("nginx"))
-        .find(|binary| binary.is_file())
-        .context("nginx is missing: install it, or name it in LIBRA_TEST_NGINX")
-}
 
 fn configuration(port: u16, upstream: &str, dir: &Path) -> String {
     let dir = dir.display();
@@ -56,24 +37,21 @@ fn configuration(port: u16, upstream: &str, dir: &Path) -> String {
     )
 }
 
-async fn start_nginx(libra: &Libra) -> Result<Nginx> {
-    let dir = tempfile::tempdir()?;
+async fn start_nginx(libra: &Libra, dir: &Path) -> Result<(Api, GroupProcess)> {
     let port = free_port()?;
-    let file = dir.path().join("nginx.conf");
-    std::fs::write(&file, configuration(port, libra.api.base(), dir.path()))?;
-    let mut command = Command::new(nginx_binary()?);
-    command.arg("-p").arg(dir.path()).arg("-c").arg(&file);
-    let process = GroupProcess::start("nginx", command, &dir.path().join("nginx.log"))?;
+    let file = dir.join("nginx.conf");
+    std::fs::write(&file, configuration(port, libra.api.base(), dir))?;
+    let mut command = Command::new(
+        std::env::var("LIBRA_TEST_NGINX").context("LIBRA_TEST_NGINX must name nginx")?,
+    );
+    command.arg("-p").arg(dir).arg("-c").arg(&file);
+    let process = GroupProcess::start("nginx", command, &dir.join("nginx.log"))?;
     let api = Api::new(&format!("http://127.0.0.1:{port}"))?;
     until("nginx to pass requests on", TIME_LIMIT, || async {
         Ok(api.ready().await)
     })
     .await?;
-    Ok(Nginx {
-        api,
-        _process: process,
-        _dir: dir,
-    })
+    Ok((api, process))
 }
 
 /// The statement hangs and reports no progress, so a proxy that buffers would pass on no event.
@@ -83,10 +61,11 @@ async fn behind_nginx_events_come_at_once() -> Result<()> {
     stub.configure(json!({"progress_interval_ms": 600_000}))
         .await?;
     let libra = Libra::on(stub.connection_string()).start().await?;
-    let nginx = start_nginx(&libra).await?;
-    let job = nginx.api.submit("default", &sql("hang")).await?.job_id;
+    let dir = tempfile::tempdir()?;
+    let (nginx, _process) = start_nginx(&libra, dir.path()).await?;
+    let job = nginx.submit("default", &sql("hang")).await?.job_id;
     let path = format!("sessions/default/statements/{job}/events");
-    let request = nginx.api.request(Method::GET, &path);
+    let request = nginx.request(Method::GET, &path);
     let mut stream = timeout(TIME_LIMIT, request.send()).await??;
     let mut text = String::new();
     while !text.contains("event:") {

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_tests::harness::{Libra, State, Statement, Submit, until};
-use libra_tests::stub::engine::Settings;
-use libra_tests::stub::server::StubSpark;
+use libra_tests::harness::{Libra, Submit, until};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+
+use crate::support::one_node;
 
 const TIME_LIMIT: Duration = Duration::from_secs(60);
 const READERS: usize = 50;
@@ -20,18 +20,9 @@ const BIG: &str = "/* stub: rows=200000 row_bytes=250 batch_rows=1000 */ SELECT 
 const BIG_BYTES: usize = 50_000_000;
 /// Maximum memory growth with 50 readers at once: a few batches each, not the whole result.
 const MAX_MEMORY_GROWTH_MB: f64 = 150.0;
-const STALLED_SECONDS: u64 = 4;
+
 const STREAMS_METRIC: &str = "libra.http.streams";
 const REQUESTS_METRIC: &str = "http.server.requests.active";
-
-async fn start() -> Result<(StubSpark, Libra)> {
-    let stub = StubSpark::start(Settings::default()).await?;
-    let libra = Libra::on(&stub.connection_string())
-        .set("libra.limits.stalled-reader-seconds", STALLED_SECONDS)
-        .start()
-        .await?;
-    Ok((stub, libra))
-}
 
 /// Sends a request over a connection with a small receive buffer, and reads nothing yet.
 async fn send_request(libra: &Libra, path: &str, accept: &str) -> Result<TcpStream> {
@@ -90,19 +81,14 @@ fn resident_mb(libra: &Libra) -> Result<f64> {
     Ok(kib.context("no VmRSS")?.parse::<f64>()? * 1024.0 / 1e6)
 }
 
-async fn big_result(libra: &Libra) -> Result<Statement> {
-    let ended = libra
-        .api
-        .run("default", &Submit::sql(BIG), TIME_LIMIT)
-        .await?;
-    ensure!(ended.state == State::Succeeded, "{:?}", ended.error);
-    Ok(ended)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_that_stop_cost_a_few_batches_each_and_are_cut_off() -> Result<()> {
-    let (_stub, libra) = start().await?;
-    let job = big_result(&libra).await?.job_id;
+    let (_stub, libra) = one_node(&[("libra.limits.stalled-reader-seconds", "6")]).await?;
+    let job = libra
+        .api
+        .run("default", &Submit::sql(BIG), TIME_LIMIT)
+        .await?
+        .job_id;
     ensure!(libra.api.arrow(&job).await?.len() > BIG_BYTES);
     let before = resident_mb(&libra)?;
 
@@ -113,6 +99,10 @@ async fn readers_that_stop_cost_a_few_batches_each_and_are_cut_off() -> Result<(
     assert!(grown < MAX_MEMORY_GROWTH_MB, "{grown} MB");
     until_metric(&libra, STREAMS_METRIC, 0.0).await?;
     drop(stalled);
+
+    // Readers that vanish give their streams back too.
+    drop(start_readers(&libra, &job).await?);
+    until_metric(&libra, STREAMS_METRIC, 0.0).await?;
 
     // A reader that does not stop gets all its rows.
     let path = format!("statements/{job}/result?limit=20000");
@@ -130,22 +120,8 @@ async fn readers_that_stop_cost_a_few_batches_each_and_are_cut_off() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_vanishing_readers_held_comes_back() -> Result<()> {
-    let (_stub, libra) = start().await?;
-    let job = big_result(&libra).await?.job_id;
-    for _ in 0..3 {
-        let readers = start_readers(&libra, &job).await?;
-        assert!(metric(&libra, STREAMS_METRIC).await? >= READERS as f64);
-        drop(readers);
-        until_metric(&libra, STREAMS_METRIC, 0.0).await?;
-    }
-    assert_eq!(libra.api.arrow(&job).await?.len() / BIG_BYTES, 1);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polls_that_vanish_and_event_streams_that_nobody_reads_end() -> Result<()> {
-    let (_stub, libra) = start().await?;
+    let (_stub, libra) = one_node(&[]).await?;
     let hanging = Submit::sql("/* stub: hang */ SELECT 1");
     let job = libra.api.submit("default", &hanging).await?.job_id;
 

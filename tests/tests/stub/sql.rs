@@ -8,28 +8,25 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use libra_tests::harness::{Libra, State, Terminal, libra, libra_binary, until, until_some};
 use libra_tests::scene::TIME_LIMIT;
-use libra_tests::stub::engine::Settings;
-use libra_tests::stub::server::StubSpark;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::support::{Admin, assert_contains, one_node};
+
 const MANY_ROWS: &str = "/* stub: rows=400000 row_bytes=20 batch_rows=5000 */ SELECT 1;";
 
-async fn start() -> Result<(StubSpark, Libra)> {
-    let spark = StubSpark::start(Settings::default()).await?;
-    let libra = Libra::on(&spark.connection_string()).start().await?;
-    Ok((spark, libra))
+/// `libra sql` for one statement.
+fn sql_command(url: &str, format: &str, code: &str) -> Result<Command> {
+    let mut command = Command::new(libra_binary()?);
+    command.args(["sql", "--url", url, "--format", format, "-e", code]);
+    Ok(command)
 }
 
 #[tokio::test]
 async fn a_cut_result_gives_a_warning_and_stops_a_script() -> Result<()> {
-    let spark = StubSpark::start(Settings::default()).await?;
-    let coordinator = Libra::on(&spark.connection_string())
-        .set("libra.results.max-rows", 10)
-        .start()
-        .await?;
+    let (_spark, coordinator) = one_node(&[("libra.results.max-rows", "10")]).await?;
     let url = coordinator.api.base();
     let cut = "/* stub: rows=100 batch_rows=5 */ SELECT 1";
     let code = &format!("{cut}; SELECT 'later'");
@@ -43,30 +40,21 @@ async fn a_cut_result_gives_a_warning_and_stops_a_script() -> Result<()> {
         }
         let ended = libra(&["sql", "--url", url, "--format", format, "-e", code]).await?;
         let ended = ended.expect(5).context(format)?;
-        assert!(ended.err.contains("cut after 10 rows"), "{}", ended.err);
-        assert!(
-            ended.err.contains("the remaining ones were not run"),
-            "{}",
-            ended.err
+        assert_contains(
+            &ended.err,
+            &["cut after 10 rows", "the remaining ones were not run"],
         );
         assert!(!ended.out.contains("later"), "{}", ended.out);
-        let whole = [
-            "sql",
-            "--url",
-            url,
-            "--format",
-            format,
-            "-e",
-            "SELECT 'all'",
-        ];
-        libra(&whole).await?.expect(0)?;
+        libra(&["sql", "--url", url, "--format", format, "-e", "SELECT 1"])
+            .await?
+            .expect(0)?;
     }
     Ok(())
 }
 
 #[tokio::test]
 async fn the_exit_code_says_whether_a_statement_may_be_repeated() -> Result<()> {
-    let (spark, coordinator) = start().await?;
+    let (spark, coordinator) = one_node(&[]).await?;
     let url = coordinator.api.base();
     let run = async |options: &[&str], code: &str| {
         libra(&[&["sql", "--url", url, "-e", code], options].concat()).await
@@ -80,17 +68,9 @@ async fn the_exit_code_says_whether_a_statement_may_be_repeated() -> Result<()> 
         .await?
         .expect(1)?;
 
-    let admin = format!("127.0.0.1:{}", coordinator.grpc());
-    libra(&[
-        "admin",
-        "--endpoint",
-        &admin,
-        "pools",
-        "pause",
-        "low-priority",
-    ])
-    .await?
-    .expect(0)?;
+    Admin::of(&coordinator)
+        .script("$ pools pause low-priority")
+        .await?;
     let never_started = run(
         &["--pool", "low-priority", "--timeout", "1"],
         &insert("writes=1"),
@@ -118,19 +98,10 @@ async fn the_exit_code_says_whether_a_statement_may_be_repeated() -> Result<()> 
 
 #[tokio::test]
 async fn a_write_that_succeeded_has_exit_code_0_even_if_its_output_is_lost() -> Result<()> {
-    let (_spark, coordinator) = start().await?;
+    let (_spark, coordinator) = one_node(&[]).await?;
     for (directive, warning) in [("writes=1", "has no rows"), ("rows=1", "is incomplete")] {
         let code = format!("/* stub: {directive} */ MERGE INTO t");
-        let mut command = Command::new(libra_binary()?);
-        command.args([
-            "sql",
-            "--url",
-            coordinator.api.base(),
-            "--format",
-            "json",
-            "-e",
-            &code,
-        ]);
+        let mut command = sql_command(coordinator.api.base(), "json", &code)?;
         command
             .stdout(std::fs::File::create("/dev/full")?)
             .stderr(Stdio::piped());
@@ -148,7 +119,7 @@ async fn a_write_that_succeeded_has_exit_code_0_even_if_its_output_is_lost() -> 
 
 #[tokio::test]
 async fn rows_are_printed_before_the_statement_ends() -> Result<()> {
-    let (_spark, coordinator) = start().await?;
+    let (_spark, coordinator) = one_node(&[]).await?;
     let url = coordinator.api.base();
     // The second batch comes only after the end of the test.
     let slow = "/* stub: rows=2 batch_rows=1 batch_delay_ms=600000 */ SELECT 1";
@@ -156,8 +127,7 @@ async fn rows_are_printed_before_the_statement_ends() -> Result<()> {
     let line = "+----+----------+";
     let table = vec![line, "| id | payload  |", line, "|  0 | xxxxxxxx |"];
     for (format, first_lines) in [("csv", csv), ("table", table)] {
-        let mut command = Command::new(libra_binary()?);
-        command.args(["sql", "--url", url, "--format", format, "-e", slow]);
+        let mut command = sql_command(url, format, slow)?;
         let mut running = command.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         let printed = running.stdout.take().context("no output")?;
         let mut lines = BufReader::new(printed).lines();
@@ -208,11 +178,10 @@ async fn impatient_proxy(coordinator: &Libra) -> Result<(String, Arc<AtomicUsize
 
 #[tokio::test]
 async fn a_silent_download_that_is_cut_goes_on_without_a_gap() -> Result<()> {
-    let (_spark, coordinator) = start().await?;
+    let (_spark, coordinator) = one_node(&[]).await?;
     let output = async |url: &str, format: &str, delay_ms: u32| {
         let code = format!("/* stub: rows=3 batch_rows=1 batch_delay_ms={delay_ms} */ SELECT 1");
-        let mut command = Command::new(libra_binary()?);
-        command.args(["sql", "--url", url, "--format", format, "-e", &code]);
+        let mut command = sql_command(url, format, &code)?;
         let ended = timeout(TIME_LIMIT, command.kill_on_drop(true).output()).await??;
         assert!(
             ended.status.success(),
@@ -233,7 +202,7 @@ async fn a_silent_download_that_is_cut_goes_on_without_a_gap() -> Result<()> {
 
 #[tokio::test]
 async fn statements_and_addresses_are_taken_as_people_type_them() -> Result<()> {
-    let (_spark, coordinator) = start().await?;
+    let (_spark, coordinator) = one_node(&[]).await?;
     let url = coordinator.api.base();
     let bare = url.strip_prefix("http://").context("no http")?;
     let with_comment = "-- all rows\nSELECT 'a'";
@@ -253,7 +222,7 @@ async fn statements_and_addresses_are_taken_as_people_type_them() -> Result<()> 
 
 #[tokio::test]
 async fn output_that_is_not_written_is_no_success() -> Result<()> {
-    let (_spark, coordinator) = start().await?;
+    let (_spark, coordinator) = one_node(&[]).await?;
     let binary = libra_binary()?;
     for format in ["csv", "json", "arrow", "table"] {
         for (code, reader) in [("SELECT 1", "> /dev/full"), (MANY_ROWS, "| head -c 10")] {
@@ -274,39 +243,31 @@ async fn output_that_is_not_written_is_no_success() -> Result<()> {
 
 #[tokio::test]
 async fn the_prompt_helps_and_continues_and_ctrl_c_returns_to_it() -> Result<()> {
-    let (_spark, coordinator) = start().await?;
+    let (_spark, coordinator) = one_node(&[]).await?;
     let url = ["sql", "--url", coordinator.api.base()];
     let home = tempfile::tempdir()?;
     let cache = home.path().display().to_string();
     let variables = [("PAGER", ""), ("XDG_CACHE_HOME", cache.as_str())];
     let mut terminal = Terminal::libra(&url, &variables)?;
     terminal.shows("libra> ").await?;
-
-    terminal.press("help\r").await?;
-    terminal.shows("A statement ends with a semicolon").await?;
-    terminal.shows("libra> ").await?;
-
-    terminal.press("SELECT\r").await?;
-    terminal.shows("    -> ").await?;
-    terminal.press("'two lines';\r").await?;
-    terminal.shows("| two lines ").await?;
-    terminal.shows("libra> ").await?;
-
-    terminal.press("\\x\r").await?;
-    terminal.shows("one column a line").await?;
-    terminal.shows("libra> ").await?;
-    terminal.press("SELECT 'wide';\r").await?;
-    terminal.shows("-[ row 1 ]").await?;
-    terminal.shows("| wide").await?;
-    terminal.shows("libra> ").await?;
-    terminal.press("\\x\r").await?;
-    terminal.shows("shown as tables").await?;
-    terminal.shows("libra> ").await?;
-
-    terminal.press("SELECT 'dropped\r").await?;
-    terminal.shows("    -> ").await?;
-    terminal.press("\u{3}").await?;
-    terminal.shows("libra> ").await?;
+    for (keys, shown) in [
+        (
+            "help\r",
+            &["A statement ends with a semicolon", "libra> "][..],
+        ),
+        ("SELECT\r", &["    -> "]),
+        ("'two lines';\r", &["| two lines ", "libra> "]),
+        ("\\x\r", &["one column a line", "libra> "]),
+        ("SELECT 'wide';\r", &["-[ row 1 ]", "| wide", "libra> "]),
+        ("\\x\r", &["shown as tables", "libra> "]),
+        ("SELECT 'dropped\r", &["    -> "]),
+        ("\u{3}", &["libra> "]),
+    ] {
+        terminal.press(keys).await?;
+        for part in shown {
+            terminal.shows(part).await?;
+        }
+    }
 
     // Ctrl-C while the statement runs.
     terminal.press("/* stub: hang */ SELECT 1;\r").await?;
@@ -341,7 +302,7 @@ async fn the_prompt_helps_and_continues_and_ctrl_c_returns_to_it() -> Result<()>
 
 #[tokio::test]
 async fn a_long_table_opens_in_the_pager_and_a_short_one_does_not() -> Result<()> {
-    let (_spark, coordinator) = start().await?;
+    let (_spark, coordinator) = one_node(&[]).await?;
     let url = coordinator.api.base();
     let folder = tempfile::tempdir()?;
     let pager = folder.path().join("pager");

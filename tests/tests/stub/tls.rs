@@ -11,6 +11,8 @@ use libra_tests::scene::{TIME_LIMIT, nothing_ran_twice, stub, three_nodes};
 use libra_tests::stub::process::StubProcess;
 use tonic::Code;
 
+use crate::support::until_logged;
+
 const CLIENTS: usize = 2;
 
 /// Starts three nodes with TLS.
@@ -58,7 +60,7 @@ async fn until_certificates_loaded(cluster: &Cluster, certificates: &Certificate
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_and_cas_change_under_load_and_no_request_fails() -> Result<()> {
+async fn long_certificates_and_cas_change_under_load_and_no_request_fails() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     let builder = three_nodes(&stub).isolated(2 * CLIENTS + 3);
     let mut cluster = start_with_tls(builder, &certificates).await?;
@@ -97,16 +99,11 @@ async fn certificates_and_cas_change_under_load_and_no_request_fails() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_running_cluster_changes_to_tls_and_no_request_fails() -> Result<()> {
+async fn long_a_running_cluster_changes_to_tls_and_no_request_fails() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     let mut cluster = three_nodes(&stub).isolated(2 * CLIENTS + 3).start().await?;
-    let plain = cluster.apis();
-    for (apis, optional) in [(plain, Some("true")), (Vec::new(), None)] {
-        let apis = if apis.is_empty() {
-            cluster.apis()
-        } else {
-            apis
-        };
+    for optional in [Some("true"), None] {
+        let apis = cluster.apis();
         let load = RetryingClients::begin(&apis, CLIENTS, true);
         for id in cluster.ids() {
             load.until_each_client_progressed(TIME_LIMIT).await?;
@@ -162,31 +159,22 @@ async fn call_as_node(
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_nodes_of_the_cluster_speak_as_nodes_and_only_as_themselves() -> Result<()> {
-    let stub = stub().await?;
-    let (ours, theirs) = (
-        Certificates::new(&["alice"]).await?,
-        Certificates::new(&[]).await?,
-    );
-    let builder = three_nodes(&stub)
-        .set("libra.security.authentication", "token,certificate")
-        .set("libra.tls.client-ca", ours.file("user-ca").display());
-    let cluster = start_with_tls(builder, &ours).await?;
-    let port = cluster.node(1)?.grpc();
-    assert_eq!(call_as_node(&ours, port, Some("node-2"), 2).await, Ok(()));
-    assert_eq!(
-        call_as_node(&ours, port, Some("node-2"), 3).await,
-        Err(Code::PermissionDenied)
-    );
-    assert_eq!(
-        call_as_node(&ours, port, Some("user-alice"), 2).await,
-        Err(Code::Unauthenticated)
-    );
-    assert_eq!(
-        call_as_node(&ours, port, None, 2).await,
-        Err(Code::Unauthenticated)
-    );
+/// Only nodes of the cluster may call as nodes, and only as themselves.
+async fn check_calls_of_nodes(ours: &Certificates, port: u16) -> Result<()> {
+    for (holder, claimed, expected) in [
+        (Some("node-2"), 2, Ok(())),
+        (Some("node-2"), 3, Err(Code::PermissionDenied)),
+        (Some("user-alice"), 2, Err(Code::Unauthenticated)),
+        (None, 2, Err(Code::Unauthenticated)),
+    ] {
+        assert_eq!(
+            call_as_node(ours, port, holder, claimed).await,
+            expected,
+            "{holder:?}"
+        );
+    }
+
+    let theirs = Certificates::new(&[]).await?;
     // This client trusts the cluster, but has a certificate of another cluster.
     for name in ["node-2", "node-2-key"] {
         std::fs::copy(
@@ -195,7 +183,7 @@ async fn only_nodes_of_the_cluster_speak_as_nodes_and_only_as_themselves() -> Re
         )?;
     }
     // The handshake fails, so no service has answered.
-    let refused = call_as_node(&ours, port, Some("other"), 2).await;
+    let refused = call_as_node(ours, port, Some("other"), 2).await;
     let answers = [Code::Unauthenticated, Code::PermissionDenied];
     ensure!(
         refused.is_err_and(|code| !answers.contains(&code)),
@@ -205,8 +193,7 @@ async fn only_nodes_of_the_cluster_speak_as_nodes_and_only_as_themselves() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_certificate_is_as_good_as_a_token_at_every_node_and_on_the_operators_port() -> Result<()>
-{
+async fn certificates_authenticate_nodes_users_and_operators() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&["alice", "root"]).await?);
     let admin = free_port()?;
     let builder = three_nodes(&stub)
@@ -226,6 +213,8 @@ async fn a_certificate_is_as_good_as_a_token_at_every_node_and_on_the_operators_
         .set_env("LIBRA_NODE_ADMIN", Some(&apart));
     cluster.start_all()?;
     cluster.wait_ready().await?;
+
+    check_calls_of_nodes(&certificates, cluster.node(1)?.grpc()).await?;
 
     let alice = certificates.client(Some("user-alice"))?;
     for id in cluster.ids() {
@@ -275,8 +264,7 @@ async fn a_certificate_is_as_good_as_a_token_at_every_node_and_on_the_operators_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_certificate_with_the_wrong_name_is_told_by_its_node_and_by_those_that_call_it()
--> Result<()> {
+async fn both_nodes_log_a_certificate_with_the_wrong_host_name() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     // The certificates are valid for 127.0.0.1 only.
     let addresses = [("127.0.0.1", free_port()?), ("127.0.0.2", free_port()?)];
@@ -298,10 +286,7 @@ async fn a_certificate_with_the_wrong_name_is_told_by_its_node_and_by_those_that
         format!("no answer from node 2 (invalid peer certificate: {CAUSE}"),
         format!("other nodes cannot call this one, because they refuse its certificate: {CAUSE}"),
     ]) {
-        until("the log to name the cause", TIME_LIMIT, || async {
-            Ok(node.log()?.contains(&found))
-        })
-        .await?;
+        until_logged(node, &found).await?;
     }
     Ok(())
 }

@@ -242,7 +242,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_short_message_that_stands_for_very_much_is_refused() {
-        let bomb = gzip(&vec![0; MAX_DECOMPRESSED_BYTES + 1]);
+        // Compressing all of it takes seconds. So the blocks for one MiB are repeated.
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        let [first, next] = [(); 2].map(|()| {
+            encoder.write_all(&vec![0; 1 << 20]).unwrap();
+            encoder.flush().unwrap();
+            std::mem::take(encoder.get_mut())
+        });
+        let bomb = [first, next.repeat((MAX_DECOMPRESSED_BYTES >> 20) + 4)].concat();
         let error = refusal(request("gzip", &[(1, bomb)])).await;
         assert_eq!(error.code(), Code::OutOfRange);
     }

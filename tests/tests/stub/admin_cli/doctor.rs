@@ -7,12 +7,11 @@ use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 use reqwest::Method;
 
-use super::run_admin_at;
+use crate::support::{Admin, scrape, until_logged};
 
 /// What `doctor` prints, on one line.
-pub(super) async fn doctor(node: &Libra) -> Result<String> {
-    let said = run_admin_at(&format!("127.0.0.1:{}", node.grpc()), "doctor").await?;
-    Ok(said.out.split_whitespace().collect::<Vec<_>>().join(" "))
+async fn doctor(node: &Libra) -> Result<String> {
+    Admin::of(node).text("doctor").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -21,23 +20,19 @@ async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
     // The file sets one key to its default.
     let node = Libra::on(&stub.connection_string()).file("libra.history.days: 30");
     let mut node = node.start().await?;
-    let at = format!("127.0.0.1:{}", node.grpc());
-    for line in [
-        "settings set rights on history.days 7",
-        "pools set default --weight 7",
-    ] {
-        run_admin_at(&at, line).await?.expect(0)?;
-    }
+    Admin::of(&node)
+        .script(
+            "$ settings set rights on history.days 7
+         $ pools set default --weight 7",
+        )
+        .await?;
     let said = doctor(&node).await?;
     ensure!(said.contains("settings set history.days 30;"), "{said}");
     ensure!(!said.contains("rights off"), "{said}");
 
     node.stop().await?;
     node.start().await?;
-    until("the log to compare the settings", TIME_LIMIT, || async {
-        Ok(node.log()?.contains("settings set history.days 30"))
-    })
-    .await?;
+    until_logged(&node, "settings set history.days 30").await?;
     node.stop().await?;
     let log = node.log()?;
     ensure!(
@@ -87,10 +82,7 @@ async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> 
 
     // The server is replaced so fast that no probe finds its port closed.
     stub.configure(|settings| settings.is_spark_3 = true);
-    until("doctor to say it again", TIME_LIMIT, || async {
-        Ok(doctor(&node).await?.contains(WHY))
-    })
-    .await
+    Admin::of(&node).until_prints("doctor", WHY).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -118,11 +110,7 @@ async fn an_audit_log_that_cannot_be_written_stops_the_start_or_is_a_problem() -
     let said = doctor(&node).await?;
     ensure!(said.contains("cannot write its audit log"), "{said}");
     node.api.get("/actuator/health").await?.expect(&[503])?;
-    let metrics = node
-        .api
-        .get_as("/actuator/prometheus", "text/plain")
-        .await?
-        .text();
+    let metrics = scrape(&node.api).await?;
     ensure!(metrics.contains(r#"libra_health_up{component="audit"} 0"#));
 
     std::fs::create_dir(&folder)?;
@@ -162,10 +150,7 @@ async fn a_token_needs_no_tls_and_doctor_names_tls_that_spark_lacks() -> Result<
     ))
     .start()
     .await?;
-    until("doctor to name the cause", TIME_LIMIT, || async {
-        Ok(doctor(&node)
-            .await?
-            .contains("Libra connects with TLS, but the port has none"))
-    })
-    .await
+    Admin::of(&node)
+        .until_prints("doctor", "Libra connects with TLS, but the port has none")
+        .await
 }

@@ -1,16 +1,15 @@
 //! Error messages and exit codes of `libra admin`.
 
 use anyhow::Result;
-use libra_tests::harness::{Libra, free_port, libra_on_terminal};
-use libra_tests::scene::stub;
+use libra_tests::harness::{free_port, libra_on_terminal};
 
-use super::run_admin_at;
+use crate::support::{Admin, assert_contains, one_node};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_say_what_was_wrong_and_what_to_do_next() -> Result<()> {
-    let stub = stub().await?;
-    let node = Libra::on(stub.connection_string()).start().await?;
-    let grpc = format!("127.0.0.1:{}", node.grpc());
+    let (_stub, node) = one_node(&[]).await?;
+    let admin = Admin::of(&node);
+    let grpc = admin.endpoint.clone();
     let rest = node.api.base().trim_start_matches("http://").to_owned();
     let nobody = format!("127.0.0.1:{}", free_port()?);
 
@@ -118,44 +117,40 @@ async fn errors_say_what_was_wrong_and_what_to_do_next() -> Result<()> {
         ),
     ];
     for (endpoint, line, code, what, next) in rows {
-        let ended = run_admin_at(endpoint, line).await?.expect(code)?;
+        let ended = Admin::at(endpoint).run(line).await?.expect(code)?;
         assert!(ended.err.contains(what), "{line}: {}", ended.err);
         assert!(ended.err.contains(next), "{line}: {}", ended.err);
         assert_eq!(ended.out, "", "{line}");
     }
 
     // With several endpoints, the command skips a dead node.
-    run_admin_at(&format!("{nobody},{grpc}"), "status")
-        .await?
-        .expect(0)?;
-    run_admin_at(&nobody, &format!("status --endpoint {grpc}"))
-        .await?
-        .expect(0)?;
+    Admin::at(&format!("{nobody},{grpc}"))
+        .script("$ status")
+        .await?;
+    Admin::at(&nobody)
+        .script(&format!("$ status --endpoint {grpc}"))
+        .await?;
+    admin
+        .script(
+            "$ tokens create --user ann
+           this one protects nothing
+         $ pools set doomed
+           pool doomed was created",
+        )
+        .await?;
 
-    let made = run_admin_at(&grpc, "tokens create --user ann").await?;
-    let made = made.expect(0)?.out;
-    assert!(made.contains("this one protects nothing"), "{made}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_taken_back_asks_on_a_terminal() -> Result<()> {
-    let stub = stub().await?;
-    let node = Libra::on(stub.connection_string()).start().await?;
-    let grpc = format!("127.0.0.1:{}", node.grpc());
-    let set = run_admin_at(&grpc, "pools set doomed").await?.expect(0)?;
-    assert!(set.out.contains("pool doomed was created"), "{}", set.out);
-
+    // On a terminal, a command that cannot be undone asks first.
     let remove = ["admin", "--endpoint", &grpc, "pools", "remove", "doomed"];
-    let no = libra_on_terminal(&remove, "n\n").await?.expect(1)?;
-    assert!(no.out.contains("Remove pool doomed? [y/N]"), "{}", no.out);
-    assert!(no.out.contains("nothing was changed"), "{}", no.out);
-    let there = run_admin_at(&grpc, "pools list").await?.expect(0)?;
-    assert!(there.out.contains("doomed"), "{}", there.out);
-
-    let yes = libra_on_terminal(&remove, "yes\n").await?.expect(0)?;
-    assert!(yes.out.contains("pool doomed was removed"), "{}", yes.out);
-    let gone = run_admin_at(&grpc, "pools list").await?.expect(0)?;
-    assert!(!gone.out.contains("doomed"), "{}", gone.out);
+    for (answer, code, said) in [
+        ("n\n", 1, "nothing was changed"),
+        ("yes\n", 0, "pool doomed was removed"),
+    ] {
+        let ended = libra_on_terminal(&remove, answer).await?.expect(code)?;
+        assert_contains(&ended.out, &["Remove pool doomed? [y/N]", said]);
+        assert_eq!(
+            admin.text("pools list").await?.contains("doomed"),
+            code == 1
+        );
+    }
     Ok(())
 }

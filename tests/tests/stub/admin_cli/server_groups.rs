@@ -9,8 +9,7 @@ use libra_tests::harness::{Libra, Submit, until};
 use libra_tests::scene::{TIME_LIMIT, stub};
 use serde_json::{Value, json};
 
-use super::doctor::doctor;
-use super::run_admin_at;
+use crate::support::{Admin, scrape, until_logged};
 
 /// Starts a node whose pool `reports` has the group `bi`, and whose `spark-submit` fails.
 async fn start_node(spark: &str, folder: &Path) -> Result<Libra> {
@@ -45,9 +44,7 @@ async fn start_node(spark: &str, folder: &Path) -> Result<Libra> {
 
 /// Runs a command, and checks its exit code and a part of its output.
 async fn says(node: &Libra, line: &str, code: i32, part: &str) -> Result<()> {
-    let ended = run_admin_at(&format!("127.0.0.1:{}", node.grpc()), line)
-        .await?
-        .expect(code)?;
+    let ended = Admin::of(node).run(line).await?.expect(code)?;
     let text = ended.out + &ended.err;
     ensure!(
         text.contains(part) && !text.contains("hunter2"),
@@ -76,19 +73,18 @@ async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<(
     ] {
         says(&node, &format!("server-groups {line}"), code, part).await?;
     }
-    let at = format!("127.0.0.1:{}", node.grpc());
-    let shown = run_admin_at(&at, "server-groups show etl -o json").await?;
+    let shown = Admin::of(&node).json("server-groups show etl").await?;
     let expected = json!({
         "min": 0, "max": 2, "spare": 0, "idleMinutes": 1.5, "maxAgeHours": 24.0, "slots": 0,
         "source": "launcher", "sharing": "auto", "config": { "spark.a": "x=y" }
     });
-    assert_eq!(shown.json()?["settings"], expected);
+    assert_eq!(shown["settings"], expected);
     says(&node, "pools set reports --server-group x", 2, "etl").await?;
     says(&node, "pools set reports --server-group etl", 0, "etl").await?;
-    let metrics = async || node.api.get_as("/actuator/prometheus", "*/*").await;
-    ensure!(metrics().await?.text().contains(r#"server_group="bi""#));
+
+    ensure!(scrape(&node.api).await?.contains(r#"server_group="bi""#));
     says(&node, "server-groups remove bi --yes", 0, "was removed").await?;
-    ensure!(!metrics().await?.text().contains(r#"server_group="bi""#));
+    ensure!(!scrape(&node.api).await?.contains(r#"server_group="bi""#));
     says(&node, "events --kind pool-changed", 0, "server group etl").await
 }
 
@@ -97,21 +93,18 @@ async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<
     const WHY: &str = "no login";
     let (stub, folder) = (stub().await?, tempfile::tempdir()?);
     let node = start_node(stub.connection_string(), folder.path()).await?;
-    let said = doctor(&node).await?;
+    let said = Admin::of(&node).text("doctor").await?;
     ensure!(said.contains("servers ok"), "{said}");
 
     node.api
         .submit("default", &Submit::sql("SELECT 1").pool("reports"))
         .await?;
-    until("the start to fail", TIME_LIMIT, || async {
-        Ok(node.log()?.contains("server failed"))
-    })
-    .await?;
+    until_logged(&node, "server failed").await?;
     says(&node, "doctor", 1, WHY).await?;
     says(&node, "server-groups show bi", 0, WHY).await?;
     says(&node, "events --kind server-group-changed", 0, WHY).await?;
     says(&node, "sessions list", 0, "parked").await?;
-    let metrics = node.api.get_as("/actuator/prometheus", "*/*").await?.text();
+    let metrics = scrape(&node.api).await?;
     for name in ["needed_servers", "parked_sessions", "failed_starts"] {
         let series = format!(r#"libra_server_group_{name}{{server_group="bi"}} "#);
         let value = metrics.lines().find_map(|it| it.strip_prefix(&series));

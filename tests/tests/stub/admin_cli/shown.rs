@@ -1,45 +1,28 @@
 //! Output formats (table, JSON, YAML) and `--watch`.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{Libra, libra_binary, libra_on_terminal};
-use libra_tests::scene::{TIME_LIMIT, stub};
+use libra_tests::harness::{libra_binary, libra_on_terminal};
+use libra_tests::scene::TIME_LIMIT;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::run_admin_at;
+use crate::support::{Admin, assert_contains, one_node};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_has_three_forms_and_is_shown_again_and_again() -> Result<()> {
-    let stub = stub().await?;
-    let node = Libra::on(stub.connection_string()).start().await?;
-    let grpc = format!("127.0.0.1:{}", node.grpc());
+async fn prints_tables_json_and_yaml_and_watches() -> Result<()> {
+    let (_stub, node) = one_node(&[]).await?;
+    let admin = Admin::of(&node);
+    let grpc = admin.endpoint.clone();
 
-    let plain = run_admin_at(&grpc, "pools list").await?.expect(0)?;
+    let plain = admin.run("pools list").await?.expect(0)?;
     let mut lines = plain.out.lines();
     let head = lines.next().context("no head")?;
     let words: Vec<&str> = head.split_whitespace().collect();
-    let titles = [
-        "POOL",
-        "STATE",
-        "RUNNING",
-        "QUEUED",
-        "WEIGHT",
-        "MINSHARE",
-        "MAX",
-        "ORDER",
-        "SERVERGROUP",
-        "MAXTIME",
-        "MAXREAD",
-        "OPENTO",
-        "DEFAULTFOR",
-        "RESERVED",
-        "PREEMPTS",
-    ];
-    assert_eq!(words, titles);
+    let titles = "POOL STATE RUNNING QUEUED WEIGHT MINSHARE MAX ORDER SERVERGROUP \
+                  MAXTIME MAXREAD OPENTO DEFAULTFOR RESERVED PREEMPTS";
+    assert_eq!(words.join(" "), titles);
     ensure!(lines.count() == 4, "{}", plain.out);
     ensure!(
         !plain.out.contains('\u{1b}'),
@@ -47,13 +30,11 @@ async fn an_answer_has_three_forms_and_is_shown_again_and_again() -> Result<()> 
         plain.out
     );
 
-    let json = run_admin_at(&grpc, "pools list -o json").await?.json()?;
+    let json = admin.run("pools list -o json").await?.json()?;
     assert_eq!(json["pools"][0]["name"], "default");
     assert_eq!(json["pools"][0]["minShare"], 2);
     assert_eq!(json["pools"][0]["maxRunning"], serde_json::Value::Null);
-    let yaml = run_admin_at(&grpc, "pools list --output yaml")
-        .await?
-        .expect(0)?;
+    let yaml = admin.run("pools list --output yaml").await?.expect(0)?;
     ensure!(yaml.out.starts_with("pools:\n"), "{}", yaml.out);
     ensure!(yaml.out.contains("minShare: 2\n"), "{}", yaml.out);
 
@@ -115,13 +96,13 @@ async fn check_watch_on_pipe(grpc: &str) -> Result<()> {
         .id()
         .and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
     kill_process(pid.context("it is gone")?, Signal::INT)?;
-    let status = timeout(Duration::from_secs(10), child.wait()).await??;
+    let status = timeout(TIME_LIMIT, child.wait()).await??;
     ensure!(status.success(), "{status}");
     Ok(())
 }
 
 #[tokio::test]
-async fn completions_are_of_the_whole_command() -> Result<()> {
+async fn shell_completions_cover_all_subcommands() -> Result<()> {
     for (shell, part) in [
         ("bash", "_libra()"),
         ("zsh", "#compdef libra"),
@@ -131,9 +112,7 @@ async fn completions_are_of_the_whole_command() -> Result<()> {
             .await?
             .expect(0)?;
         ensure!(ended.out.contains(part), "{shell}");
-        for word in ["serve", "admin", "rebalance"] {
-            ensure!(ended.out.contains(word), "{shell}: {word}");
-        }
+        assert_contains(&ended.out, &["serve", "admin", "rebalance"]);
     }
     Ok(())
 }

@@ -1,35 +1,56 @@
 //! Names and passwords from a real OpenLDAP.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use arrow_flight::flight_service_client::FlightServiceClient;
 use futures::future::try_join_all;
 use libra_tests::harness::{
-    Api, Directory, IdentityProvider, Libra, LibraBuilder, Reply, Signal, create_token, free_port,
-    sleep_for, until,
+    Api, Cluster, Directory, IdentityProvider, Libra, LibraBuilder, Signal, free_port, sleep_for,
+    until,
 };
-use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
+use libra_tests::scene::{TIME_LIMIT, stub};
+use libra_tests::stub::process::StubProcess;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tonic::transport::Endpoint;
 
-use super::{BOOTSTRAP, is_accepted, login};
+use super::{BOOTSTRAP, guarded_cluster, token};
+use crate::support::{Admin, Client, livy_port, until_logged};
 
 /// `alice:alice-password`
 const ALICE: &str = "Basic YWxpY2U6YWxpY2UtcGFzc3dvcmQ=";
 
-fn node(spark: &str, settings: impl IntoIterator<Item = (&'static str, String)>) -> LibraBuilder {
-    let node = Libra::on(spark).env("LIBRA_BOOTSTRAP_TOKEN", BOOTSTRAP);
-    settings
+/// A node with the settings for the directory, except for those whose key has one of these endings.
+fn node_without(stub: &StubProcess, directory: &Directory, endings: &[&str]) -> LibraBuilder {
+    let node = Libra::on(stub.connection_string()).env("LIBRA_BOOTSTRAP_TOKEN", BOOTSTRAP);
+    directory
+        .settings()
         .into_iter()
+        .filter(|(key, _)| !endings.iter().any(|it| key.ends_with(it)))
         .fold(node, |node, (key, value)| node.set(key, value))
 }
 
-async fn me(api: &Api, name: &str, password: &str) -> Result<Reply> {
-    let request = api.request(Method::GET, "/api/v1/me");
-    api.send(request.basic_auth(name, Some(password))).await
+/// Three nodes, on which Bob is a proxy for the group `readers`.
+async fn start_cluster(stub: &StubProcess, directory: &Directory) -> Result<Cluster> {
+    let settings = directory.settings().into_iter();
+    settings
+        .fold(guarded_cluster(stub), |it, (key, value)| it.set(key, value))
+        .set("libra.security.proxies.bob.groups", "readers")
+        .start()
+        .await
+}
+
+/// A user of the directory, with the right password.
+fn user(api: &Api, name: &str) -> Client {
+    Client::with_password(api, name, &format!("{name}-password"))
+}
+
+/// Checks the status of a request with this name and password.
+async fn try_login(api: &Api, name: &str, password: &str, status: u16) -> Result<()> {
+    Client::with_password(api, name, password)
+        .answers("GET me", status, "")
+        .await
 }
 
 /// Returns the credential that Flight hands back.
@@ -48,9 +69,7 @@ async fn handshake(node: &Libra, authorization: &str) -> Result<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_password_counts_on_all_ports_and_nodes() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
-    let settings = directory.settings().into_iter();
-    let cluster = settings.fold(three_nodes(&stub), |it, (key, value)| it.set(key, value));
-    let cluster = cluster.start().await?;
+    let cluster = start_cluster(&stub, &directory).await?;
     let (api, other) = (cluster.api(1)?, cluster.api(2)?);
 
     let users = [
@@ -63,9 +82,9 @@ async fn a_password_counts_on_all_ports_and_nodes() -> Result<()> {
             .repeat(8)
             .into_iter()
             .map(|(name, user, groups)| async move {
-                let me: Value = me(api, name, &format!("{user}-password"))
-                    .await?
-                    .json(&[200])?;
+                let me = Client::with_password(api, name, &format!("{user}-password"))
+                    .get("me")
+                    .await?;
                 ensure!(me["user"] == user && me["groups"] == json!(groups), "{me}");
                 Ok(())
             }),
@@ -77,23 +96,19 @@ async fn a_password_counts_on_all_ports_and_nodes() -> Result<()> {
     ensure!(bearer.starts_with("Bearer "));
     ensure!(handshake(cluster.node(2)?, &bearer).await? == bearer);
 
-    let livy = Api::new(&format!("http://127.0.0.1:{}", cluster.node(3)?.livy()))?;
+    let livy = livy_port(cluster.node(3)?)?;
     for (port, path, body) in [
         (
             api,
-            "/api/v1/sessions/default/statements",
+            "sessions/default/statements",
             json!({"code": "SELECT 1"}),
         ),
         (&livy, "/sessions", json!({"kind": "sql"})),
     ] {
-        let post = || {
-            port.request(Method::POST, path)
-                .header("authorization", ALICE)
-                .json(&body)
-        };
-        port.send(post()).await?.expect(&[200, 201, 202])?;
-        let from_page = post().header("origin", "https://other.example");
-        port.send(from_page).await?.expect(&[401])?;
+        let alice = user(port, "alice");
+        alice.json(&format!("POST {path} {body}")).await?;
+        let from_page = format!("POST {path} origin:https://other.example {body}");
+        assert_eq!(alice.status(&from_page).await?, 401);
     }
 
     ensure!(
@@ -112,6 +127,7 @@ async fn a_password_counts_on_all_ports_and_nodes() -> Result<()> {
                 .body(form),
         )
     };
+    let token = token(cluster.node(1)?, "bob --group hr").await?;
     log_in("name=bob&password=wrong").await?.expect(&[401])?;
     let reply = log_in("name=bob&password=bob-password").await?;
     let cookie = reply
@@ -119,34 +135,84 @@ async fn a_password_counts_on_all_ports_and_nodes() -> Result<()> {
         .and_then(|it| it.split(';').next());
     let cookie = cookie.with_context(|| reply.text())?;
     ensure!(cookie.starts_with("libra-token=libra_"), "{cookie}");
+    // The password of a proxy does not replace the login.
+    let (alice, with_cookie) = (user(other, "alice"), format!("GET me cookie:{cookie}"));
     until("the login to count on another node", TIME_LIMIT, || async {
-        // The password of a proxy does not replace the login.
-        let request = other
-            .request(Method::GET, "/api/v1/me")
-            .header("authorization", ALICE);
-        let me: Value = other
-            .send(request.header("cookie", cookie))
-            .await?
-            .json(&[200, 401])?;
-        Ok(me["user"] == "bob" && me["groups"] == json!(["sales", "staff"]))
+        let me: Value = alice.send(&with_cookie).await?.json(&[200, 401])?;
+        Ok(me["user"] == "bob" && me["groups"] == json!(["hr", "sales", "staff"]))
     })
-    .await
+    .await?;
+    check_groups_of_both_sources(cluster.node(1)?, other, &token, &with_cookie).await
+}
+
+/// Bob has groups of the directory, and Libra's group `hr`. He has a token, and has logged in with a browser.
+async fn check_groups_of_both_sources(
+    node: &Libra,
+    other: &Api,
+    token: &str,
+    with_cookie: &str,
+) -> Result<()> {
+    let admin = Admin::with_token(node, BOOTSTRAP);
+    let logins = [
+        (user(other, "bob"), "GET me"),
+        (Client::new(other), with_cookie),
+    ];
+    assert_eq!(
+        logins[0].0.get("me").await?["groups"],
+        json!(["hr", "sales", "staff"])
+    );
+    admin.until_prints("groups list", "bob (LDAP)").await?;
+    assert_eq!(
+        Client::with_token(other, token).get("me").await?["groups"],
+        json!(["hr"])
+    );
+    admin
+        .script(
+            "$ groups remove sales bob
+           exit 1
+           remove the user at ldaps://
+         $ groups remove hr bob
+         $ users list
+           staff (LDAP",
+        )
+        .await?;
+    for (bob, request) in &logins {
+        assert_eq!(
+            bob.json(request).await?["groups"],
+            json!(["sales", "staff"])
+        );
+    }
+    admin
+        .script(
+            "$ users disable bob
+         $ users show bob
+           disabled by bootstrap",
+        )
+        .await?;
+    for (bob, request) in &logins {
+        bob.answers(request, 401, "the user `bob` is disabled")
+            .await?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
-    let settings = directory.settings().into_iter();
-    let settings = settings.filter(|(key, _)| !key.ends_with(".ca") && !key.ends_with(".url"));
-    let node = node(stub.connection_string(), settings)
+    let node = node_without(&stub, &directory, &[".ca", ".url"])
         .set("libra.security.ldap.url", &directory.plain_url);
     let node = node.start().await?;
     let api = &node.api;
 
     // This also ends the bootstrap token.
-    let token = create_token(&node, BOOTSTRAP, "carol --role admin", None).await?;
-    me(api, "alice", &token).await?.expect(&[403])?;
-    ensure!(me(api, "token", &token).await?.json::<Value>(&[200])?["user"] == "carol");
+    let token = token(&node, "carol --role admin").await?;
+    try_login(api, "alice", &token, 403).await?;
+    ensure!(
+        Client::with_password(api, "token", &token)
+            .get("me")
+            .await?["user"]
+            == "carol"
+    );
     for (name, password) in [
         ("alice", ""),
         ("alice", BOOTSTRAP),
@@ -156,143 +222,98 @@ async fn wrong_logins_are_refused_and_lock_nobody_out() -> Result<()> {
         ("Admin", "admin-password"),
         ("twin", "twin-password"),
     ] {
-        me(api, name, password).await?.expect(&[401])?;
+        try_login(api, name, password, 401).await?;
     }
     ensure!(directory.lookups("alice")? == 0);
 
     for _ in 0..8 {
-        me(api, "alice", "her-old-password").await?.expect(&[401])?;
+        try_login(api, "alice", "her-old-password", 401).await?;
     }
     ensure!(directory.lookups("alice")? == 1);
-    me(api, "alice", "alice-password").await?.expect(&[200])?;
+    try_login(api, "alice", "alice-password", 200).await?;
     for name in ["alice", "bob"] {
         for (guess, status) in [401, 401, 401, 401, 401, 429].into_iter().enumerate() {
-            me(api, name, &guess.to_string()).await?.expect(&[status])?;
+            try_login(api, name, &guess.to_string(), status).await?;
         }
     }
-    me(api, "alice", "alice-password").await?.expect(&[200])?;
-    me(api, "BOB", "bob-password").await?.expect(&[429])?;
+    try_login(api, "alice", "alice-password", 200).await?;
+    try_login(api, "BOB", "bob-password", 429).await?;
     ensure!(directory.lookups("bob")? == 5);
-    let elsewhere = reqwest::Client::builder()
-        .no_proxy()
-        .local_address(IpAddr::from([127, 0, 0, 2]));
-    let elsewhere = api.with("http", elsewhere.build()?);
-    me(&elsewhere, "bob", "bob-password")
-        .await?
-        .expect(&[200])?;
-    Ok(())
-}
-
-async fn ensure_outage(node: &Libra, reason: &str) -> Result<()> {
-    ensure!(is_accepted(&node.api, BOOTSTRAP).await?);
-    let text = me(&node.api, "bob", "bob-password")
-        .await?
-        .expect(&[503])?
-        .text();
-    ensure!(text.contains("LDAP directory is not available"), "{text}");
-    until(reason, TIME_LIMIT, || async {
-        Ok(node.log()?.contains(reason))
-    })
-    .await?;
-    let log = node.log()?;
-    ensure!(!log.contains("bob-password") && !log.contains("bind-secret"));
+    user(api, "bob").on_another_host()?.get("me").await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_outage_is_no_wrong_password() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
-    let without = |name: &str| {
-        let settings = directory.settings().into_iter();
-        node(
-            stub.connection_string(),
-            settings.filter(|(key, _)| !key.ends_with(name)),
-        )
+    let ensure_outage = async |node: &Libra, reason: &str| {
+        Client::with_token(&node.api, BOOTSTRAP).get("me").await?;
+        user(&node.api, "bob")
+            .answers("GET me", 503, "LDAP directory is not available")
+            .await?;
+        until_logged(node, reason).await?;
+        let log = node.log()?;
+        ensure!(!log.contains("bob-password") && !log.contains("bind-secret"));
+        anyhow::Ok(())
     };
-    ensure_outage(&without(".ca").start().await?, "UnknownIssuer").await?;
-    let wrong = without(".bind-password").set("libra.security.ldap.bind-password", "wrong");
+    let untrusting = node_without(&stub, &directory, &[".ca"]);
+    ensure_outage(&untrusting.start().await?, "UnknownIssuer").await?;
+    let wrong = node_without(&stub, &directory, &[".bind-password"])
+        .set("libra.security.ldap.bind-password", "wrong");
     ensure_outage(
         &wrong.start().await?,
         "login as libra.security.ldap.bind-dn",
     )
     .await?;
 
-    let node = node(stub.connection_string(), directory.settings())
-        .start()
-        .await?;
-    me(&node.api, "alice", "alice-password")
-        .await?
-        .expect(&[200])?;
+    let node = node_without(&stub, &directory, &[]).start().await?;
+    let (alice, bob) = (user(&node.api, "alice"), user(&node.api, "bob"));
+    alice.get("me").await?;
     directory.process.signal(Signal::STOP)?;
     ensure_outage(&node, "no answer within").await?;
-    me(&node.api, "alice", "alice-password")
-        .await?
-        .expect(&[200])?;
+    alice.get("me").await?;
     directory.process.signal(Signal::CONT)?;
     until("logins to work again", TIME_LIMIT, || async {
-        Ok(me(&node.api, "bob", "bob-password").await?.status == 200)
+        Ok(bob.status("GET me").await? == 200)
     })
     .await
-}
-
-async fn post(api: &Api, (name, password): (&str, &str), path: &str, body: Value) -> Result<Reply> {
-    let request = api.request(Method::POST, &format!("/api/v1/{path}"));
-    api.send(request.basic_auth(name, Some(password)).json(&body))
-        .await
-}
-
-async fn get(api: &Api, (name, password): (&str, &str), path: &str) -> Result<Reply> {
-    let request = api.request(Method::GET, &format!("/api/v1/{path}"));
-    api.send(request.basic_auth(name, Some(password))).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
-    let with_directory = || node(stub.connection_string(), directory.settings());
-    let node = with_directory()
+    let node = node_without(&stub, &directory, &[])
         .set("libra.security.roles.admin.groups", "libra-admins")
         .start()
         .await?;
-    let (api, admin, carol) = (
-        &node.api,
-        ("", BOOTSTRAP),
-        ("Carol.Smith", "Carol.Smith-password"),
+    let api = &node.api;
+    let (admin, carol) = (
+        Client::with_password(api, "", BOOTSTRAP),
+        user(api, "Carol.Smith"),
     );
 
     // The administrator writes her name as the directory does, before she has ever logged in.
     let grant = json!({"right": "SELECT", "object": "spark_catalog.a.b", "to": "user:Carol.Smith"});
-    let granted = post(api, admin, "rights", grant)
-        .await?
-        .expect(&[201])?
-        .text();
-    ensure!(granted.contains("carol.smith"), "{granted}");
-    let member = api.request(Method::PUT, "/api/v1/groups/own/members/Carol.Smith");
-    api.send(member.bearer_auth(BOOTSTRAP))
-        .await?
-        .expect(&[200, 201])?;
+    admin
+        .answers(&format!("POST rights {grant}"), 201, "carol.smith")
+        .await?;
+    admin.json("PUT groups/own/members/Carol.Smith").await?;
     // Neither a second `cn` nor a group in another folder makes her an administrator.
-    let shown: Value = get(api, carol, "me").await?.json(&[200])?;
+    let shown = carol.get("me").await?;
     ensure!(
         shown["groups"] == json!(["chess", "own"]) && shown["roles"] == json!(["user"]),
         "{shown}"
     );
-    post(api, admin, "users/Carol.Smith/disable", json!({}))
-        .await?
-        .expect(&[200])?;
-    get(api, carol, "me").await?.expect(&[401])?;
-    for name in ["Carol.Smith", "CAROL.SMITH"] {
-        let refusal = get(api, admin, &format!("me?doAs={name}"))
-            .await?
-            .expect(&[403])?
-            .text();
-        ensure!(refusal.contains("is disabled"), "{refusal}");
+    admin.json("POST users/Carol.Smith/disable").await?;
+    assert_eq!(carol.status("GET me").await?, 401);
+    for request in ["GET me?doAs=Carol.Smith", "GET me?doAs=CAROL.SMITH"] {
+        admin.answers(request, 403, "is disabled").await?;
     }
-
-    let refusal = me(api, "o'neil", "any").await?.expect(&[401])?.text();
-    ensure!(refusal.contains("such a name"), "{refusal}");
+    user(api, "o'neil")
+        .answers("GET me", 401, "such a name")
+        .await?;
     directory.set_password("Dora", "libra_my_secret").await?;
-    me(api, "dora", "libra_my_secret").await?.expect(&[200])?;
+    try_login(api, "dora", "libra_my_secret", 200).await?;
     directory.set_password("Alice", "ü").await?;
     // `alice:ü` in Latin-1
     let latin = api
@@ -300,11 +321,7 @@ async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
         .header("authorization", "Basic YWxpY2U6/A==");
     api.send(latin).await?.expect(&[200])?;
 
-    let settings = directory
-        .settings()
-        .into_iter()
-        .filter(|(key, _)| !key.contains(".bind-"));
-    let limited = self::node(stub.connection_string(), settings)
+    let limited = node_without(&stub, &directory, &[".bind-dn", ".bind-password"])
         .set(
             "libra.security.ldap.bind-dn",
             "cn=Searcher,ou=people,dc=example",
@@ -312,35 +329,30 @@ async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
         .set("libra.security.ldap.bind-password", "searcher-password")
         .start()
         .await?;
-    let refusal = me(&limited.api, "bob", "bob-password")
-        .await?
-        .expect(&[403])?
-        .text();
-    ensure!(refusal.contains("size limit"), "{refusal}");
-    Ok(())
+    user(&limited.api, "bob")
+        .answers("GET me", 403, "size limit")
+        .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proxy_gets_the_groups_of_single_sign_on_but_never_its_administrators() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
     let provider = IdentityProvider::start(free_port()?).await?;
-    let settings = directory.settings().into_iter();
-    let node = node(
-        stub.connection_string(),
-        settings.filter(|(key, _)| key.contains(".ldap.")),
-    )
-    .set("libra.security.authentication", "token,ldap,jwt")
-    .set("libra.security.jwt.issuer", &provider.url)
-    .set("libra.security.jwt.audience", "libra")
-    .set("libra.security.jwt.keys", format!("{}/jwks", provider.url))
-    .set("libra.security.roles.admin.groups", "operators")
-    .set("libra.security.proxies.bob.users", "*");
+    let node = node_without(&stub, &directory, &[".authentication"])
+        .set("libra.security.authentication", "token,ldap,jwt")
+        .set("libra.security.jwt.issuer", &provider.url)
+        .set("libra.security.jwt.audience", "libra")
+        .set("libra.security.jwt.keys", format!("{}/jwks", provider.url))
+        .set("libra.security.roles.admin.groups", "operators")
+        .set("libra.security.proxies.bob.users", "*");
     let node = node.start().await?;
-    let (api, accounts) = (&node.api, Api::new(&provider.url)?);
+    let (api, accounts) = (&node.api, Client::new(&Api::new(&provider.url)?));
+    let (admin, proxy) = (Client::with_token(api, BOOTSTRAP), user(api, "bob"));
     let log_in = async |secret: &str, recorded_group: &str| {
-        me(api, "dora", secret).await?.expect(&[200])?;
+        try_login(api, "dora", secret, 200).await?;
         until("the login to be recorded", TIME_LIMIT, || async {
-            Ok(get(api, ("", BOOTSTRAP), "users/dora")
+            Ok(admin
+                .send("GET users/dora")
                 .await?
                 .text()
                 .contains(recorded_group))
@@ -348,23 +360,20 @@ async fn a_proxy_gets_the_groups_of_single_sign_on_but_never_its_administrators(
         .await
     };
     let sign_on = async |group: &str| {
-        let change = accounts.request(Method::PUT, "/users/dora");
-        accounts
-            .send(change.json(&json!({"groups": [group]})))
-            .await?
-            .expect(&[204])?;
+        let change = format!("PUT /users/dora {}", json!({"groups": [group]}));
+        assert_eq!(accounts.status(&change).await?, 204);
         log_in(&login(&provider.url, "dora").await?, group).await
     };
-    let by_proxy = || get(api, ("bob", "bob-password"), "me?doAs=dora");
 
     sign_on("operators").await?;
-    by_proxy().await?.expect(&[403])?;
+    assert_eq!(proxy.status("GET me?doAs=dora").await?, 403);
     log_in("dora-password", "readers").await?;
-    let refusal = by_proxy().await?.expect(&[403])?.text();
-    ensure!(refusal.contains("for an administrator"), "{refusal}");
+    proxy
+        .answers("GET me?doAs=dora", 403, "for an administrator")
+        .await?;
 
     sign_on("finance").await?;
-    let dora: Value = by_proxy().await?.json(&[200])?;
+    let dora = proxy.get("me?doAs=dora").await?;
     ensure!(dora["groups"] == json!(["finance", "readers"]), "{dora}");
     Ok(())
 }
@@ -372,37 +381,23 @@ async fn a_proxy_gets_the_groups_of_single_sign_on_but_never_its_administrators(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
-    let settings = directory.settings().into_iter();
-    let cluster = settings
-        .fold(three_nodes(&stub), |it, (key, value)| it.set(key, value))
-        .set("libra.bootstrap-token", BOOTSTRAP)
-        .set("libra.security.proxies.bob.groups", "readers");
-    let cluster = cluster.start().await?;
-    let token = create_token(cluster.node(1)?, BOOTSTRAP, "bob", None).await?;
-    let livy = |id| Api::new(&format!("http://127.0.0.1:{}", cluster.node(id)?.livy()));
-    let first = livy(1)?;
-    let create = first.request(Method::POST, "/sessions").bearer_auth(&token);
-    let created = first
-        .send(create.json(&json!({"proxyUser": "dora"})))
+    let cluster = start_cluster(&stub, &directory).await?;
+    let token = token(cluster.node(1)?, "bob").await?;
+    let first = Client::with_token(&livy_port(cluster.node(1)?)?, &token);
+    let session = first
+        .create("/sessions", &json!({"proxyUser": "dora"}))
         .await?;
-    created.expect(&[201])?;
-    let session = created.header("location").context("no location")?;
 
     // These nodes have no answer of the directory yet. One needs Dora's groups, the other Bob's password too.
     directory.process.signal(Signal::STOP)?;
     let poll = async |id, secret: &str| {
-        let livy = livy(id)?;
-        let request = livy.request(Method::GET, session);
-        livy.send(request.basic_auth("bob", Some(secret)))
-            .await?
-            .json::<Value>(&[200])
+        Client::with_password(&livy_port(cluster.node(id)?)?, "bob", secret)
+            .get(&session)
+            .await
     };
     let end_outage = async {
         for id in [2, 3] {
-            until("a lookup to fail", TIME_LIMIT, || async {
-                Ok(cluster.node(id)?.log()?.contains("no answer within"))
-            })
-            .await?;
+            until_logged(cluster.node(id)?, "no answer within").await?;
         }
         directory.process.signal(Signal::CONT)
     };
@@ -414,57 +409,86 @@ async fn a_proxied_poll_of_livy_outlasts_a_short_outage() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_changes_in_the_directory_count_and_lock_nobody_out() -> Result<()> {
     let (stub, directory) = (stub().await?, Directory::start().await?);
-    let node = node(stub.connection_string(), directory.settings())
-        .set("libra.security.proxies.bob.groups", "readers");
+    let node =
+        node_without(&stub, &directory, &[]).set("libra.security.proxies.bob.groups", "readers");
     let node = node.start().await?;
-    let (api, old, new, proxy) = (
-        &node.api,
-        ("alice", "alice-password"),
-        ("alice", "new"),
-        ("bob", "bob-password"),
-    );
-    let submit = |login| async move {
-        let reply = post(
-            api,
-            login,
-            "sessions/default/statements",
-            json!({"code": "SELECT 1"}),
-        )
-        .await?;
-        let statement: Value = reply.json(&[200, 202])?;
+    let api = &node.api;
+    let (old, proxy) = (&user(api, "alice"), user(api, "bob"));
+    let new = &Client::with_password(api, "alice", "new");
+    let submit = async |login: &Client| {
+        let statement = login
+            .json(r#"POST sessions/default/statements {"code": "SELECT 1"}"#)
+            .await?;
         anyhow::Ok(format!(
             "statements/{}",
             statement["jobId"].as_str().context("no id")?
         ))
     };
     let earlier = submit(old).await?;
-    let dora: Value = get(api, proxy, "me?doAs=dora").await?.json(&[200])?;
+    let dora: Value = proxy.get("me?doAs=dora").await?;
     ensure!(dora["groups"] == json!(["readers"]), "{dora}");
-    directory.set_password("Alice", new.1).await?;
+    directory.set_password("Alice", "new").await?;
     directory.delete_user("Dora").await?;
-    get(api, new, "me").await?.expect(&[200])?;
+    new.get("me").await?;
 
     until(
         "both changes to count",
         TIME_LIMIT + Duration::from_secs(60),
         || async {
-            get(api, old, &earlier).await?.expect(&[200])?;
-            Ok(get(api, old, "me").await?.status == 401
-                && get(api, proxy, "me?doAs=dora").await?.status == 403)
+            old.get(&earlier).await?;
+            Ok(
+                old.status("GET me").await? == 401
+                    && proxy.status("GET me?doAs=dora").await? == 403,
+            )
         },
     )
     .await?;
-    get(api, ("", BOOTSTRAP), "me?doAs=dora")
-        .await?
-        .expect(&[403])?;
+    assert_eq!(
+        Client::with_token(api, BOOTSTRAP)
+            .status("GET me?doAs=dora")
+            .await?,
+        403
+    );
     // A client that polls for some seconds.
     for _ in 0..6 {
-        get(api, old, &earlier).await?.expect(&[200])?;
+        old.get(&earlier).await?;
         sleep_for(Duration::from_millis(600)).await;
     }
     ensure!(directory.refused_passwords()? == 1);
     let later = submit(new).await?;
-    get(api, old, &later).await?.expect(&[404])?;
+    assert_eq!(old.status(&format!("GET {later}")).await?, 404);
     ensure!(submit(old).await.is_err());
     Ok(())
+}
+
+/// The ID token of a login (authorization code flow).
+async fn login(provider: &str, user: &str) -> Result<String> {
+    let api = Api::new(provider)?;
+    let back = "http://127.0.0.1/back";
+    let path = format!(
+        "/oauth2/authorize?client_id=libra&redirect_uri={back}&response_type=code&scope=openid"
+    );
+    let form = "application/x-www-form-urlencoded";
+    let login = api
+        .request(Method::POST, &path)
+        .header("content-type", form);
+    let reply = api.send(login.body(format!("sub={user}"))).await?;
+    let code = reply
+        .header("location")
+        .and_then(|it| it.split("code=").nth(1));
+    let code = code
+        .with_context(|| reply.text())?
+        .split('&')
+        .next()
+        .unwrap_or_default();
+    let body = format!("grant_type=authorization_code&code={code}&redirect_uri={back}");
+    let exchange = api
+        .request(Method::POST, "/oauth2/token")
+        .basic_auth("libra", Some("x"));
+    let reply = api
+        .send(exchange.header("content-type", form).body(body))
+        .await?;
+    let answer: Value = reply.json(&[200])?;
+    let token = answer["id_token"].as_str();
+    Ok(token.context("no token")?.to_owned())
 }

@@ -4,36 +4,19 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Api, Cluster, Reply, until};
-use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
-use reqwest::Method;
+use libra_tests::harness::{Libra, until};
+use libra_tests::scene::{TIME_LIMIT, stub};
 use serde_json::json;
 
-use super::{BOOTSTRAP, Credentials, status};
+use super::{BOOTSTRAP, guarded_cluster, id_of, token};
+use crate::support::{Admin, Client, assert_contains};
 
 const ALERTS: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../deploy/prometheus/alerts.yml"
 );
-const SECRET_SQL: &str = "SELECT 'only with a quorum'";
+const SCRAPE: &str = "GET /actuator/prometheus";
 const LOCAL_CHECK: &str = "own copy of the registry";
-
-async fn get(api: &Api, token: Option<String>, path: &str, accept: &str) -> Result<Reply> {
-    let request = api.request(Method::GET, path).header("accept", accept);
-    api.send(request.bearer_auth(token.unwrap_or_default()))
-        .await
-}
-
-async fn scrape(api: &Api, credentials: &Credentials) -> Result<String> {
-    let reply = get(
-        api,
-        credentials.token("prometheus"),
-        "/actuator/prometheus",
-        "text/plain",
-    )
-    .await?;
-    Ok(reply.expect(&[200])?.text())
-}
 
 /// Lets Prometheus evaluate the shipped rules for a minute in which each scrape gives `metrics`.
 fn check_no_leader_alert(metrics: &str, fires: bool) -> Result<()> {
@@ -62,132 +45,108 @@ fn check_no_leader_alert(metrics: &str, fires: bool) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result<()> {
-    let stub = stub().await?;
-    let nodes = three_nodes(&stub).set("libra.security.authentication", "token");
-    let mut cluster = nodes
-        .set("libra.bootstrap-token", BOOTSTRAP)
-        .start()
-        .await?;
-    let credentials = Credentials::new()?;
-    credentials.keep("admin", BOOTSTRAP)?;
-    let first = cluster.node(1)?.grpc();
-    credentials
-        .create("prometheus", first, " --role viewer")
-        .await?;
-    credentials.create("bob", first, "").await?;
-    credentials
-        .create("revoked", first, " --role viewer")
-        .await?;
-    let revoked = credentials.token("revoked").context("no token")?;
-    let revoke = format!(
-        "tokens revoke {} --yes",
-        revoked.split('_').nth(1).context("no id")?
+    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let mut cluster = guarded_cluster(&stub).start().await?;
+    let first = cluster.node(1)?;
+    let viewer = token(first, "prometheus --role viewer").await?;
+    let (bob, revoked) = (
+        token(first, "bob").await?,
+        token(first, "eve --role viewer").await?,
     );
-    let backup = format!("backup {}", credentials.file("backup").display());
-    for line in [&revoke, &backup] {
-        credentials.admin("admin", first, line).await?.expect(0)?;
-    }
-    let seen = credentials
-        .admin("admin", first, "status -o json")
-        .await?
-        .json()?;
+    let (id, folder) = (id_of(&revoked), folder.path().display());
+    let admin = Admin::with_token(first, BOOTSTRAP);
+    admin
+        .script(&format!(
+            "$ tokens revoke {id} --yes
+         $ backup {folder}/backup"
+        ))
+        .await?;
+
     // A surviving leader is the harder case: it must notice that it has lost its followers.
-    let survivor = seen["leader"].as_u64().context("no leader")?;
-    let (api, grpc) = (
-        cluster.api(survivor)?.clone(),
-        cluster.node(survivor)?.grpc(),
-    );
-    let submit = format!(
-        "POST /api/v1/sessions/default/statements {}",
-        json!({"code": SECRET_SQL})
-    );
-    ensure!(status(&api, Some(BOOTSTRAP), &submit).await? < 300);
-    check_no_leader_alert(&scrape(&api, &credentials).await?, false)?;
+    let survivor = admin.json("status").await?["leader"]
+        .as_u64()
+        .context("no leader")?;
+    let root = Client::with_token(cluster.api(survivor)?, BOOTSTRAP);
+    root.json(r#"POST sessions/default/statements {"code": "SELECT 'only with a quorum'"}"#)
+        .await?;
+    let prometheus = Client::with_token(cluster.api(survivor)?, &viewer);
+    let scrape = async || anyhow::Ok(prometheus.send(SCRAPE).await?.expect(&[200])?.text());
+    check_no_leader_alert(&scrape().await?, false)?;
 
     let dead = cluster.others(survivor);
     dead.iter().try_for_each(|id| cluster.kill9(*id))?;
     until("the node to have no leader", TIME_LIMIT, || async {
-        Ok(scrape(&api, &credentials).await?.contains(LOCAL_CHECK))
+        Ok(scrape().await?.contains(LOCAL_CHECK))
     })
     .await?;
-    check_no_leader_alert(&scrape(&api, &credentials).await?, true)?;
-    let missing = format!("missing: node {} and {}", dead[0], dead[1]);
-    let doctor = credentials
-        .admin("prometheus", grpc, "doctor")
-        .await?
-        .expect(1)?
-        .out;
-    for words in [&missing, "lost-quorum.md", LOCAL_CHECK] {
-        ensure!(doctor.contains(words), "{words}: {doctor}");
-    }
-    let shown = credentials
-        .admin("admin", grpc, "status")
-        .await?
-        .expect(0)?
-        .out;
-    ensure!(shown.contains(LOCAL_CHECK), "{shown}");
-    for line in ["nodes list", "nodes show"] {
-        credentials.admin("admin", grpc, line).await?.expect(0)?;
-    }
-    let health = get(
-        &api,
-        credentials.token("prometheus"),
-        "/actuator/health",
-        "application/json",
-    )
-    .await?;
-    ensure!(health.text().contains(LOCAL_CHECK), "{}", health.text());
+    check_no_leader_alert(&scrape().await?, true)?;
+    let (node, missing) = (
+        cluster.node(survivor)?,
+        format!("missing: node {} and {}", dead[0], dead[1]),
+    );
+    Admin::with_token(node, &viewer)
+        .script(&format!(
+            "$ doctor
+           exit 1
+           {missing}
+           lost-quorum.md
+           {LOCAL_CHECK}"
+        ))
+        .await?;
+    assert_contains(
+        &prometheus.send("GET /actuator/health").await?.text(),
+        &[LOCAL_CHECK],
+    );
     until("the console to name the nodes", TIME_LIMIT, || async {
-        let page = get(&api, credentials.token("admin"), "/statements", "text/html").await?;
+        let page = root.send("GET /statements accept:text/html").await?;
         let text = page.expect(&[503])?.text();
         ensure!(!text.contains("only with a quorum"), "{text}");
         Ok(text.contains(&missing))
     })
     .await?;
-    check_only_diagnosis_is_open(&api, grpc, &credentials).await?;
-    restore_into_new_nodes(&mut cluster, &credentials).await
-}
+    check_only_diagnosis_is_open(node, &bob, &revoked).await?;
 
-async fn check_only_diagnosis_is_open(
-    api: &Api,
-    grpc: u16,
-    credentials: &Credentials,
-) -> Result<()> {
-    for (name, request, expected) in [
-        ("bob", "GET /api/v1/cluster", 200),
-        ("bob", "GET /actuator/prometheus", 403),
-        ("revoked", "GET /actuator/prometheus", 503),
-        ("revoked", "GET /api/v1/cluster", 503),
-        ("none", "GET /actuator/prometheus", 401),
-        ("admin", "GET /api/v1/statements?stale=true", 503),
-        ("admin", "GET /api/v1/sessions?stale=true", 503),
-    ] {
-        let answered = status(api, credentials.token(name).as_deref(), request).await?;
-        ensure!(answered == expected, "{name}: {request}: {answered}");
+    for id in cluster.ids() {
+        cluster.wipe(id)?;
     }
-    for name in ["bob", "revoked"] {
-        let page = get(api, credentials.token(name), "/", "text/html")
-            .await?
-            .text();
-        ensure!(!page.contains("missing: node"), "{name}: {page}");
-    }
-    for line in ["statements list", "tokens list", "locks list"] {
-        credentials.admin("admin", grpc, line).await?.expect(3)?;
-    }
-    Ok(())
-}
-
-async fn restore_into_new_nodes(cluster: &mut Cluster, credentials: &Credentials) -> Result<()> {
-    cluster
-        .ids()
-        .into_iter()
-        .try_for_each(|id| cluster.wipe(id))?;
     cluster.start_all()?;
     cluster.wait_ready().await?;
-    let restore = format!("restore {} --yes", credentials.file("backup").display());
-    credentials
-        .admin("admin", cluster.node(1)?.grpc(), &restore)
-        .await?
-        .expect(0)?;
-    check_no_leader_alert(&scrape(cluster.api(1)?, credentials).await?, false)
+    Admin::with_token(cluster.node(survivor)?, BOOTSTRAP)
+        .script(&format!("$ restore {folder}/backup --yes"))
+        .await?;
+    check_no_leader_alert(&scrape().await?, false)
+}
+
+async fn check_only_diagnosis_is_open(node: &Libra, bob: &str, revoked: &str) -> Result<()> {
+    let [bob, revoked, root] =
+        [bob, revoked, BOOTSTRAP].map(|it| Client::with_token(&node.api, it));
+    for (client, request, status) in [
+        (&bob, "GET cluster", 200),
+        (&bob, SCRAPE, 403),
+        (&revoked, SCRAPE, 503),
+        (&revoked, "GET cluster", 503),
+        (&Client::new(&node.api), SCRAPE, 401),
+        (&root, "GET statements?stale=true", 503),
+        (&root, "GET sessions?stale=true", 503),
+    ] {
+        client.answers(request, status, "").await?;
+    }
+    for client in [bob, revoked] {
+        let page = client.send("GET / accept:text/html").await?.text();
+        ensure!(!page.contains("missing: node"), "{page}");
+    }
+    Admin::with_token(node, BOOTSTRAP)
+        .script(&format!(
+            "$ status
+           {LOCAL_CHECK}
+         $ nodes list
+         $ nodes show
+         $ statements list
+           exit 3
+         $ tokens list
+           exit 3
+         $ locks list
+           exit 3"
+        ))
+        .await
 }

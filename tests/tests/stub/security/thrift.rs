@@ -1,19 +1,16 @@
 //! What a stranger can make the Thrift port keep in memory.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::Libra;
-use libra_tests::scene::{TIME_LIMIT, stub};
+use libra_tests::scene::TIME_LIMIT;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::support::one_node;
+
 #[tokio::test]
 async fn each_transport_refuses_a_large_request_before_the_login() -> Result<()> {
-    let stub = stub().await?;
-    let node = Libra::on(stub.connection_string())
-        .set("libra.security.authentication", "token")
-        .start()
-        .await?;
+    let (_stub, node) = one_node(&[("libra.security.authentication", "token")]).await?;
     // Each request announces 2 MiB, which a user may send. The refusal must come after a quarter of it.
     let requests: [(&[u8], &str); 4] = [
         (

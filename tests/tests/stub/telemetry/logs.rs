@@ -1,12 +1,11 @@
 //! Log lines: the whole cluster logs each change of state once, with the documented fields.
 
-use std::collections::BTreeMap;
-
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{Cluster, Statement, until};
+use libra_tests::harness::{Cluster, Statement, until, until_some};
 use serde_json::{Map, Value, json};
 
 use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
+use crate::support::Admin;
 
 type Line = Map<String, Value>;
 
@@ -32,20 +31,19 @@ fn log_lines(cluster: &Cluster, message: &str) -> Result<Vec<Line>> {
     Ok(found)
 }
 
-fn of_job(lines: Vec<Line>, job: &str) -> Vec<Line> {
-    let of = |line: &Line| line.get("job_id") == Some(&json!(job));
-    lines.into_iter().filter(of).collect()
-}
-
-async fn until_logged(cluster: &Cluster, message: &str, job: &str) -> Result<()> {
-    until(message, TIME_LIMIT, || async {
-        Ok(!of_job(log_lines(cluster, message)?, job).is_empty())
+/// Waits for the line with this message and this value of a field. Fails if the cluster has logged several.
+async fn only_line(cluster: &Cluster, message: &str, field: &str, value: Value) -> Result<Line> {
+    until_some(message, TIME_LIMIT, || async {
+        let mut lines = log_lines(cluster, message)?;
+        lines.retain(|line| line.get(field) == Some(&value));
+        ensure!(lines.len() <= 1, "{lines:?}");
+        Ok(lines.pop())
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_is_told_once_in_the_cluster_with_its_fields() -> Result<()> {
+async fn the_cluster_logs_each_state_change_once() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub)
         .isolated(30)
@@ -55,7 +53,7 @@ async fn a_state_is_told_once_in_the_cluster_with_its_fields() -> Result<()> {
         .await?;
     let roles = Roles::of(&cluster).await?;
     let api = cluster.api(roles.receiver)?;
-    let first = api.submit(&roles.session, &sql("delay_ms=500")).await?;
+    let first = api.submit(&roles.session, &sql("hang")).await?;
     until_running(&stub, &first).await?;
     let trace = "0af7651916cd43dd8448eb211c80319c";
     let path = format!("sessions/{}/statements?wait=0", roles.session);
@@ -64,26 +62,18 @@ async fn a_state_is_told_once_in_the_cluster_with_its_fields() -> Result<()> {
         .json(&sql("rows=5"));
     let request = request.header("traceparent", format!("00-{trace}-b7ad6b7169203331-00"));
     let second: Statement = api.send(request).await?.json(&[202])?;
+    api.cancel(&roles.session, &first.job_id).await?;
     assert_succeeded(&api.ended(&second.job_id, TIME_LIMIT).await?);
-    until_logged(&cluster, "statement ended", &second.job_id).await?;
+    only_line(&cluster, "statement ended", "job_id", json!(second.job_id)).await?;
 
-    let job = second.job_id.as_str();
     let mut index = 0;
     for message in ["statement queued", "statement started", "statement ended"] {
-        let told = of_job(log_lines(&cluster, message)?, job);
-        let [line] = told.as_slice() else {
-            anyhow::bail!("`{message}` was told {} times: {told:?}", told.len());
-        };
-        let expected: BTreeMap<&str, Value> = BTreeMap::from([
-            ("node", json!(roles.owner)),
-            ("session_id", json!(roles.session)),
-            ("pool", json!("default")),
-            ("epoch", json!(1)),
-            ("trace_id", json!(trace)),
-        ]);
-        for (name, value) in expected {
-            assert_eq!(line.get(name), Some(&value), "{message}: {line:?}");
-        }
+        let line = only_line(&cluster, message, "job_id", json!(second.job_id)).await?;
+        let fields = ["node", "session_id", "pool", "epoch", "trace_id"].map(|it| line.get(it));
+        assert_eq!(
+            json!(fields),
+            json!([roles.owner, roles.session, "default", 1, trace])
+        );
         let at = line["log_index"].as_u64().context("log_index")?;
         ensure!(at > index, "{message}: {line:?}");
         index = at;
@@ -93,24 +83,28 @@ async fn a_state_is_told_once_in_the_cluster_with_its_fields() -> Result<()> {
         );
     }
     // The first statement was never queued.
-    assert!(of_job(log_lines(&cluster, "statement queued")?, &first.job_id).is_empty());
+    let queued = log_lines(&cluster, "statement queued")?;
+    assert!(queued.iter().all(|line| line["job_id"] != first.job_id));
+    only_line(
+        &cluster,
+        "session created",
+        "session_id",
+        json!(roles.session),
+    )
+    .await?;
+    for line in log_lines(&cluster, "this node is the leader")? {
+        only_line(
+            &cluster,
+            "this node is the leader",
+            "term",
+            line["term"].clone(),
+        )
+        .await?;
+    }
 
-    let made = log_lines(&cluster, "session created")?;
-    let made = made
-        .iter()
-        .filter(|line| line["session_id"] == json!(roles.session));
-    assert_eq!(made.count(), 1);
-    let led = log_lines(&cluster, "this node is the leader")?;
-    let mut terms: Vec<_> = led.iter().map(|line| line["term"].to_string()).collect();
-    let told = terms.len();
-    terms.sort();
-    terms.dedup();
-    assert_eq!(terms.len(), told, "a term is led once: {led:?}");
-
-    let request = api
-        .request(reqwest::Method::PUT, "pools/etl")
-        .json(&json!({"weight": 7, "minShare": 0, "schedulingMode": "FAIR"}));
-    let _: Value = api.send(request).await?.json(&[200, 201])?;
+    Admin::of(cluster.node(roles.receiver)?)
+        .script("$ pools set etl --weight 7")
+        .await?;
     until("one line about the new pool", TIME_LIMIT, || async {
         let lines = log_lines(&cluster, "pool changed")?;
         let changes = lines.iter().filter_map(|line| line["change"].as_str());
@@ -119,25 +113,15 @@ async fn a_state_is_told_once_in_the_cluster_with_its_fields() -> Result<()> {
     .await?;
 
     cluster.kill9(roles.owner)?;
-    // Two nodes write these lines, in any order.
-    until("the end of the owner to be told", TIME_LIMIT, || async {
-        let taken_over = log_lines(&cluster, "session taken over")?;
-        Ok(!taken_over.is_empty() && !log_lines(&cluster, "node down")?.is_empty())
-    })
+    let taken = only_line(
+        &cluster,
+        "session taken over",
+        "session_id",
+        json!(roles.session),
+    )
     .await?;
-    let down = log_lines(&cluster, "node down")?;
-    let [line] = down.as_slice() else {
-        anyhow::bail!("told {} times: {down:?}", down.len());
-    };
-    assert_eq!(line["node_id"], json!(roles.owner));
-    assert_eq!(line["level"], json!("WARN"));
-    let taken = log_lines(&cluster, "session taken over")?;
-    let taken: Vec<_> = taken
-        .iter()
-        .filter(|line| line["session_id"] == json!(roles.session))
-        .collect();
-    ensure!(taken.len() == 1, "{taken:?}");
-    assert_eq!(taken[0]["from_node"], json!(roles.owner));
-    assert_eq!(taken[0]["epoch"], json!(2));
+    assert_eq!([&taken["from_node"], &taken["epoch"]], [roles.owner, 2]);
+    let down = only_line(&cluster, "node down", "node_id", json!(roles.owner)).await?;
+    assert_eq!(down["level"], "WARN");
     Ok(())
 }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{Api, Cluster, State, Submit, until};
+use libra_tests::harness::{Cluster, State, Submit, until};
 use reqwest::Method;
 use serde_json::json;
 
 use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
+use crate::support::scrape;
 
 /// A metric: its type and its labels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -46,13 +47,6 @@ fn documented() -> Result<Families> {
     }
     ensure!(families.len() > 40, "only {} metrics read", families.len());
     Ok(families)
-}
-
-async fn scrape(api: &Api) -> Result<String> {
-    let base = api.base().trim_end_matches('/');
-    let base = base.strip_suffix("/api/v1").unwrap_or(base);
-    let answer = reqwest::get(format!("{base}/actuator/prometheus")).await?;
-    Ok(answer.error_for_status()?.text().await?)
 }
 
 /// Parses Prometheus' text format into `families`.
@@ -107,6 +101,7 @@ async fn run_workload(
     stub: &libra_tests::stub::process::StubProcess,
 ) -> Result<()> {
     let roles = Roles::of(cluster).await?;
+    check_values(cluster, &roles).await?;
     let api = cluster.api(roles.receiver)?.clone();
     for pool in ["default", "high-priority", "low-priority", "interactive"] {
         let ended = api
@@ -135,7 +130,7 @@ async fn run_workload(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_documented_is_shown_and_what_is_shown_is_documented() -> Result<()> {
+async fn metrics_have_right_values_and_match_their_documentation() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(8).start().await?;
     run_workload(&mut cluster, &stub).await?;
@@ -148,18 +143,9 @@ async fn what_is_documented_is_shown_and_what_is_shown_is_documented() -> Result
     // The test reports missing metrics below.
     let _ = all.await;
     let shown = exported(&cluster).await?;
-    let missing: Vec<_> = documented
-        .keys()
-        .filter(|n| !shown.contains_key(*n))
-        .collect();
-    ensure!(missing.is_empty(), "documented and not shown: {missing:?}");
-    let undocumented: Vec<_> = shown
-        .keys()
-        .filter(|n| !documented.contains_key(*n))
-        .collect();
-    ensure!(
-        undocumented.is_empty(),
-        "shown and not documented: {undocumented:?}"
+    assert_eq!(
+        Vec::from_iter(shown.keys()),
+        Vec::from_iter(documented.keys())
     );
     for (name, family) in &shown {
         let promised = &documented[name];
@@ -178,11 +164,8 @@ async fn what_is_documented_is_shown_and_what_is_shown_is_documented() -> Result
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_figures_are_right() -> Result<()> {
-    let stub = stub().await?;
-    let cluster = three_nodes(&stub).isolated(8).start().await?;
-    let roles = Roles::of(&cluster).await?;
+/// Checks the values of some metrics in a healthy cluster.
+async fn check_values(cluster: &Cluster, roles: &Roles) -> Result<()> {
     let leader = cluster.api(roles.leader)?;
     for _ in 0..5 {
         let ended = leader

@@ -67,19 +67,16 @@ impl Collector {
     }
 
     /// URL of the collector.
-    #[must_use]
     pub(super) fn endpoint(&self) -> &str {
         &self.endpoint
     }
 
     /// All spans so far.
-    #[must_use]
     pub(super) fn spans(&self) -> Vec<SeenSpan> {
         lock(&self.spans).clone()
     }
 
     /// The spans of one trace, sorted by start time.
-    #[must_use]
     pub(super) fn trace(&self, trace_id: &str) -> Vec<SeenSpan> {
         let mut spans = self.spans();
         spans.retain(|span| span.trace_id == trace_id);

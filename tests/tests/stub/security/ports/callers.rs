@@ -12,7 +12,7 @@ use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
 use libra_proto::spark::{
     ExecutePlanRequest, Plan, ReattachOptions, Relation, Sql, plan, relation,
 };
-use libra_tests::harness::{Api, Certificates, Libra, until_some};
+use libra_tests::harness::{Api, Certificates, Libra, until};
 use libra_tests::scene::TIME_LIMIT;
 use reqwest::Method;
 use tonic::client::Grpc;
@@ -21,6 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::{Request, thrift};
+use crate::support::Client;
 
 /// 20 KiB, as long as the tokens of some identity providers. All ports must accept it.
 pub(crate) static BOOTSTRAP: LazyLock<String> = LazyLock::new(|| "x".repeat(20 << 10));
@@ -31,8 +32,8 @@ pub(crate) const CLIENT_OPERATION: &str = "0b1f8a9c-6f5e-4d1c-9a57-2f6f2f0d4c12"
 pub(crate) const LIVY: &str = "livy:";
 /// Long enough to start some statements, even on a busy machine.
 const SHORT_TOKEN_LIFETIME: Duration = Duration::from_secs(6);
-/// Time limit for the first response. After it, a stream without an error counts as allowed.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// A stream that may be read can be silent. After this time without an error, it counts as allowed.
+const SILENCE: Duration = Duration::from_secs(3);
 
 /// A caller. All statements and sessions in the table are Alice's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,18 +69,8 @@ impl Caller {
     ];
 
     /// Name of the caller, and of its user.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Nobody => "nobody",
-            Self::Guesser => "guesser",
-            Self::Expired => "expired",
-            Self::Revoked => "revoked",
-            Self::Viewer => "viewer",
-            Self::Bob => "bob",
-            Self::Alice => "alice",
-            Self::Admin => "admin",
-            Self::Node => "node",
-        }
+    pub(crate) fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
     }
 
     /// Whether the caller has a valid credential and is not an administrator.
@@ -90,16 +81,9 @@ impl Caller {
 
 /// Result of a request, as in a cell of the table.
 pub(crate) struct Answer {
-    kind: char,
+    pub(crate) kind: char,
     /// The status, as the test prints it.
     pub(crate) text: String,
-}
-
-impl Answer {
-    /// Whether the result is the one in this cell of the table.
-    pub(crate) fn is(&self, expected: char) -> bool {
-        self.kind == expected
-    }
 }
 
 /// A node with Alice's session `alice` and a statement in it, her batch `batch-1`, and the tokens of all callers.
@@ -143,19 +127,19 @@ impl World {
             thrift_port: node.thrift(),
             thrift_handles: Default::default(),
         };
-        for (caller, user, role) in [
-            (Caller::Alice, "alice", ""),
-            (Caller::Bob, "bob", ""),
-            (Caller::Viewer, "viewer", "viewer"),
-        ] {
-            let (token, _) = world.create_token(user, role, Duration::ZERO).await?;
+        for caller in [Caller::Alice, Caller::Bob, Caller::Viewer] {
+            let (token, _) = world.create_token(&caller.name(), Duration::ZERO).await?;
             world.tokens.push((caller, token));
         }
-        let (revoked, id) = world.create_token("alice", "", Duration::ZERO).await?;
+        let (revoked, id) = world.create_token("alice", Duration::ZERO).await?;
         world.tokens.push((Caller::Revoked, revoked));
         let revoke = world.authorized(Caller::Admin, RevokeTokenRequest { id })?;
         world.admin().revoke_token(revoke).await?;
-        world.begin_statements().await?;
+        world
+            .client(Caller::Admin)
+            .json("PUT groups/analysts/members/alice")
+            .await?;
+
         Ok(world)
     }
 
@@ -163,15 +147,10 @@ impl World {
         AdminClient::new(self.channels[0].clone())
     }
 
-    async fn create_token(
-        &self,
-        user: &str,
-        role: &str,
-        lifetime: Duration,
-    ) -> Result<(String, String)> {
+    async fn create_token(&self, user: &str, lifetime: Duration) -> Result<(String, String)> {
         let new = CreateTokenRequest {
             user: user.to_owned(),
-            role: role.to_owned(),
+
             lifetime_ms: lifetime.as_millis().try_into()?,
             ..CreateTokenRequest::default()
         };
@@ -183,29 +162,35 @@ impl World {
 
     /// Starts a batch and statements over several ports with the same token, and waits until the token has
     /// expired.
-    async fn begin_statements(&mut self) -> Result<()> {
-        let (token, _) = self.create_token("alice", "", SHORT_TOKEN_LIFETIME).await?;
-        self.tokens.push((Caller::Expired, token));
-        let path = "/api/v1/sessions/alice/statements?wait=30";
-        let submit = self.rest(Caller::Expired, Method::POST, path);
-        let submit = submit.header("content-type", "application/json");
-        let reply = self
-            .api
-            .send(submit.body(r#"{"code": "SELECT 1"}"#))
+    pub(crate) async fn begin_statements(&mut self) -> Result<()> {
+        // The documented requests have closed her session.
+        let alice = self.client(Caller::Alice);
+        until("the session to be closed", TIME_LIMIT, || async {
+            Ok(alice.get("sessions/alice").await?["state"] == "closed")
+        })
+        .await?;
+        alice
+            .json(r#"POST sessions {"sessionId": "alice"}"#)
             .await?;
-        let statement: serde_json::Value = reply.json(&[200])?;
-        self.job = statement["jobId"].as_str().context("no job")?.to_owned();
-        let submit = self.rest(Caller::Expired, Method::POST, "/api/v1/batches");
-        let submit = submit.header("content-type", "application/json");
-        let reply = self.api.send(submit.body(r#"{"file": "/a.py"}"#)).await?;
-        let batch: serde_json::Value = reply.json(&[201])?;
-        anyhow::ensure!(batch["batchId"] == "batch-1", "{batch}");
 
-        let sessions = format!("{LIVY}/sessions");
-        self.livy_session = self.create_over_livy(&sessions, "{}").await?;
-        let statements = format!("{sessions}/{}/statements", self.livy_session);
-        let code = r#"{"code": "SELECT 1"}"#;
-        self.livy_statement = self.create_over_livy(&statements, code).await?;
+        let (token, _) = self.create_token("alice", SHORT_TOKEN_LIFETIME).await?;
+        self.tokens.push((Caller::Expired, token));
+        let (alice, code) = (self.client(Caller::Expired), r#"{"code": "SELECT 1"}"#);
+        let statement = alice
+            .json(&format!("POST sessions/alice/statements?wait=30 {code}"))
+            .await?;
+        anyhow::ensure!(statement["state"] == "succeeded", "{statement}");
+        self.job = statement["jobId"].as_str().context("no job")?.to_owned();
+        alice
+            .answers(r#"POST batches {"file": "/a.py"}"#, 201, "batch-1")
+            .await?;
+
+        let create = format!("POST http://127.0.0.1:{}/sessions", self.livy_port);
+        self.livy_session = alice.json(&format!("{create} {{}}")).await?["id"]
+            .as_u64()
+            .context("no id")?;
+        let create = format!("{create}/{}/statements {code}", self.livy_session);
+        self.livy_statement = alice.json(&create).await?["id"].as_u64().context("no id")?;
 
         let session = thrift::identifier(
             &self
@@ -226,24 +211,24 @@ impl World {
             self.authorized(Caller::Expired, execute(CLIENT_SESSION, CLIENT_OPERATION))?;
         let mut responses = spark.execute_plan(execute).await?.into_inner();
         while responses.message().await?.is_some() {}
-        until_some("the token to expire", TIME_LIMIT, || async {
-            let me = self.ask_rest(Caller::Expired, "GET /api/v1/me", "").await?;
-            Ok(me.is('?').then_some(()))
+        until("the token to expire", TIME_LIMIT, || async {
+            Ok(alice.status("GET me").await? == 401)
         })
         .await
-    }
-
-    /// Creates a session or a statement over Livy's API, and returns its number.
-    async fn create_over_livy(&self, path: &str, body: &'static str) -> Result<u64> {
-        let request = self.rest(Caller::Expired, Method::POST, path).body(body);
-        let created: serde_json::Value = self.api.send(request).await?.json(&[201])?;
-        created["id"].as_u64().context("no id")
     }
 
     fn token(&self, caller: Caller) -> Option<&str> {
         let mut tokens = self.tokens.iter();
         let found = tokens.find(|(of, _)| *of == caller);
         found.map(|(_, token)| token.as_str())
+    }
+
+    /// A client of REST without TLS.
+    pub(crate) fn client(&self, caller: Caller) -> Client {
+        match self.token(caller) {
+            Some(token) => Client::with_token(&self.api, token),
+            None => Client::new(&self.api),
+        }
     }
 
     fn authorized<T>(&self, caller: Caller, message: T) -> Result<tonic::Request<T>> {
@@ -279,37 +264,29 @@ impl World {
 
     /// Creates a session and a statement for Alice as the administrator, and ends both.
     pub(crate) async fn act_for_alice(&self) -> Result<()> {
-        let sessions = "/api/v1/sessions";
-        for (method, path, body) in [
+        for (request, body) in [
+            ("POST sessions", r#"{"sessionId": "for-alice"}"#),
             (
-                Method::POST,
-                sessions.to_owned(),
-                r#"{"sessionId": "for-alice"}"#,
-            ),
-            (
-                Method::POST,
-                format!("{sessions}/for-alice/statements?wait=0"),
+                "POST sessions/for-alice/statements?wait=0",
                 r#"{"code": "/* stub: delay_ms=60000 */ SELECT 1"}"#,
             ),
-            (Method::DELETE, format!("{sessions}/for-alice"), ""),
+            ("DELETE sessions/for-alice", ""),
         ] {
-            let request = self.rest(Caller::Admin, method, &path);
-            let request = request.header("x-libra-user", "alice");
-            let request = request
-                .header("content-type", "application/json")
-                .body(body);
-            self.api.send(request).await?.expect(&[201, 202, 204])?;
+            let line = format!("{request} x-libra-user:alice {body}");
+            self.client(Caller::Admin)
+                .send(&line)
+                .await?
+                .expect(&[201, 202, 204])?;
         }
         Ok(())
     }
 
-    /// The OpenAPI document.
-    pub(crate) async fn api_document(&self) -> Result<serde_json::Value> {
-        let reply = self.api.send(self.api.request(Method::GET, "/api-docs"));
-        reply.await?.json(&[200])
-    }
-
-    pub(crate) async fn ask(&self, caller: Caller, request: &Request) -> Result<Answer> {
+    pub(crate) async fn ask(
+        &self,
+        caller: Caller,
+        request: &Request,
+        expected: char,
+    ) -> Result<Answer> {
         match request {
             Request::Rest(line, body) => self.ask_rest(caller, line, body).await,
             Request::Thrift(method, identifier) => {
@@ -340,7 +317,8 @@ impl World {
                 let channel = channels[*port as usize].clone();
                 let request = self.authorized(caller, message.clone())?;
                 let asked = ask_grpc(channel, path, request);
-                let asked = tokio::time::timeout(RESPONSE_TIMEOUT, asked).await;
+                let limit = if expected == '+' { SILENCE } else { TIME_LIMIT };
+                let asked = tokio::time::timeout(limit, asked).await;
                 Ok(answer_of(&asked.unwrap_or(Ok(()))))
             }
         }
@@ -366,7 +344,7 @@ impl World {
     }
 
     async fn ask_rest(&self, caller: Caller, line: &str, body: &str) -> Result<Answer> {
-        let name = caller.name();
+        let name = &caller.name();
         let (method, path) = line.split_once(' ').context("no method")?;
         let body = body.replace("{caller}", name);
         let mut request = self.rest(caller, method.parse()?, &path.replace("{caller}", name));

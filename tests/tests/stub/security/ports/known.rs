@@ -7,13 +7,13 @@ use anyhow::{Context as _, Result, ensure};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 
-use super::callers::{LIVY, World};
+use super::callers::{Caller, LIVY, World};
 use super::flight;
 
 const COORDINATOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../coordinator");
 
 pub(super) async fn operations(world: &World) -> Result<BTreeSet<String>> {
-    let mut known = documented_operations(&world.api_document().await?)?;
+    let mut known = documented_operations(&world.client(Caller::Nobody).get("/api-docs").await?)?;
     known.extend(routes("ports/rest/src", "")?);
     known.extend(routes("ports/livy/src", LIVY)?);
     known.extend(admin_operations()?);

@@ -2,9 +2,11 @@
 //!
 //! - `rows`: the table. `flight`, `thrift`: its rows for these ports.
 //! - `callers`: the callers, and how they send requests.
+//! - `documented`: checks what `deploy/docs/security.md` shows of the table.
 //! - `known`: names of all operations. Each needs a row.
 
 mod callers;
+mod documented;
 mod flight;
 mod known;
 mod rows;
@@ -13,10 +15,12 @@ mod thrift;
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Certificates, Libra, until_some};
-use libra_tests::scene::{TIME_LIMIT, stub};
+use futures::future::try_join_all;
+use libra_tests::harness::{Certificates, Libra};
+use libra_tests::scene::stub;
 use serde_json::Value;
 
+use super::{audit, until_audited};
 use callers::{Caller, World};
 
 /// Expected results of an operation: one character for each caller, in the order of [`Caller::ALL`].
@@ -52,7 +56,7 @@ pub(crate) enum Port {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_caller_may_do_the_same_on_all_ports_and_no_operation_is_left_out() -> Result<()> {
+async fn access_rights_hold_for_each_caller_and_operation_on_all_ports() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&[]).await?);
     let mut node = Libra::on(stub.connection_string())
         // Only the caller with a node's certificate uses TLS.
@@ -63,6 +67,8 @@ async fn each_caller_may_do_the_same_on_all_ports_and_no_operation_is_left_out()
         .set("libra.batches.master", "spark://127.0.0.1:1")
         .set("spark.launch.jar", "http://127.0.0.1:1/none.jar")
         .set("libra.security.authentication", "token")
+        .set("libra.security.roles.viewer.users", "viewer")
+        .set("libra.security.pools.high-priority.groups", "analysts")
         .set("libra.audit.file", "audit.log")
         .env("LIBRA_BOOTSTRAP_TOKEN", callers::BOOTSTRAP.as_str())
         .prepare()?;
@@ -70,8 +76,11 @@ async fn each_caller_may_do_the_same_on_all_ports_and_no_operation_is_left_out()
         node.set_env(key, Some(&value));
     }
     node.start().await?;
-    let world = World::new(&node, &certificates).await?;
+    let mut world = World::new(&node, &certificates).await?;
+    documented::check_requests(&world).await?;
+    world.begin_statements().await?;
     let rows = rows::all(&world);
+    documented::check_commands(&rows)?;
 
     let listed = rows.iter().flat_map(|row| row.operation.split(" + "));
     let listed: BTreeSet<_> = listed.map(str::to_owned).collect();
@@ -85,29 +94,30 @@ async fn each_caller_may_do_the_same_on_all_ports_and_no_operation_is_left_out()
             .zip(row.right.chars())
             .map(move |(caller, expected)| (row, caller, expected))
     });
-    let mut cells: Vec<_> = cells.collect();
-    // The audit has only a user's first 200 refusals of a minute, and those of Alice's expired token count too.
-    cells.sort_by_key(|(_, caller, expected)| matches!((caller, expected), (Caller::Expired, '?')));
+    // Callers without a valid credential change nothing, so they ask at the same time. They come last: the audit has
+    // only a user's first 200 refusals of a minute, and those of Alice's expired token count too.
+    let (strangers, users): (Vec<_>, Vec<_>) = cells.partition(|cell| cell.2 == '?');
     let mut wrong = Vec::new();
-    for (row, caller, expected) in cells {
-        let answer = world.ask(caller, &row.request).await?;
-        if !answer.is(expected) {
-            let (operation, text) = (&row.operation, answer.text);
-            wrong.push(format!(
-                "{operation} as {caller:?}: {expected} expected, {text}"
-            ));
+    for cells in users.chunks(1).chain(strangers.chunks(16)) {
+        let answers = try_join_all(
+            cells
+                .iter()
+                .map(|(row, caller, expected)| world.ask(*caller, &row.request, *expected)),
+        )
+        .await?;
+        for ((row, caller, expected), answer) in cells.iter().zip(answers) {
+            if answer.kind != *expected {
+                let (operation, text) = (&row.operation, answer.text);
+                wrong.push(format!(
+                    "{operation} as {caller:?}: {expected} expected, {text}"
+                ));
+            }
         }
     }
     ensure!(wrong.is_empty(), "{wrong:#?}");
     check_refusals(&audit(&node)?, &rows)?;
+    until_audited(&node, &[("/outcome", "forbidden")]).await?;
     check_actions_for_alice(&node, &world).await
-}
-
-/// Lines of the node's audit log.
-fn audit(node: &Libra) -> Result<Vec<Value>> {
-    let text = std::fs::read_to_string(node.data_dir().with_file_name("audit.log"))?;
-    let lines = text.lines().map(serde_json::from_str);
-    Ok(lines.collect::<Result<_, _>>()?)
 }
 
 /// Checks that the audit log has both names when an administrator acts for Alice, or accesses her objects.
@@ -120,19 +130,9 @@ async fn check_actions_for_alice(node: &Libra, world: &World) -> Result<()> {
         ("session-ended", "/proxy", "/change/user"),
         ("result-read", "/user", "/owner"),
     ] {
-        until_some(
-            &format!("{what} by bootstrap for alice"),
-            TIME_LIMIT,
-            || async {
-                let lines = audit(node)?;
-                let is = |line: &Value, path, name| line.pointer(path).is_some_and(|it| it == name);
-                let is_it = |line: &&Value| {
-                    line["what"] == what
-                        && is(line, who, "bootstrap")
-                        && is(line, for_whom, "alice")
-                };
-                Ok(lines.iter().find(is_it).map(drop))
-            },
+        until_audited(
+            node,
+            &[("/what", what), (who, "bootstrap"), (for_whom, "alice")],
         )
         .await?;
     }
@@ -141,6 +141,15 @@ async fn check_actions_for_alice(node: &Libra, world: &World) -> Result<()> {
 
 /// Checks that the audit log has each refusal of a user with a valid credential, on all ports.
 fn check_refusals(audit: &[Value], rows: &[Row]) -> Result<()> {
+    let refusals = audit.iter().filter(|line| line["what"] == "refusal");
+    let refusals: BTreeSet<_> = refusals
+        .map(|line| {
+            (
+                line["user"].as_str().map(str::to_owned),
+                normalized(&line["request"]),
+            )
+        })
+        .collect();
     let mut missing = Vec::new();
     for row in rows {
         let cells = Caller::ALL.into_iter().zip(row.right.chars());
@@ -148,12 +157,7 @@ fn check_refusals(audit: &[Value], rows: &[Row]) -> Result<()> {
             cells.filter(|(caller, it)| caller.is_user() && is_audited_refusal(row, *it))
         {
             let request = audited_request(&row.request, caller);
-            let is_it = |line: &Value| {
-                line["what"] == "refusal"
-                    && line["user"] == caller.name()
-                    && normalized(&line["request"]) == request
-            };
-            if !audit.iter().any(is_it) {
+            if !refusals.contains(&(Some(caller.name()), request)) {
                 missing.push(format!("{} as {caller:?}", row.operation));
             }
         }
@@ -175,7 +179,7 @@ fn audited_request(request: &Request, caller: Caller) -> String {
         Request::Rest(line, _) => {
             let line = line.split('?').next().unwrap_or_default();
             let line = line.replace(callers::LIVY, "");
-            line.replace("{caller}", caller.name()).to_lowercase()
+            line.replace("{caller}", &caller.name()).to_lowercase()
         }
         Request::Grpc(Port::Admin, path, _) => {
             let method = path.rsplit('/').next().unwrap_or_default();

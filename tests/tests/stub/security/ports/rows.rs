@@ -48,19 +48,22 @@ pub(super) fn all(world: &World) -> Vec<Row> {
 }
 
 /// Rows for HTTP, from the operation, an example of its path, a body and the expected results. An empty path is
-/// the path of the operation.
+/// the path of the operation, with the ids of Alice's session, statement and batch.
 fn over_http(rows: Vec<(&str, &str, &str, Right)>, job: &str) -> Vec<Row> {
     let row = |(operation, path, body, right): (&str, &str, &str, Right)| {
         let method = operation.split(' ').next().unwrap_or_default();
         let path = if path.is_empty() {
-            operation.to_owned()
+            operation
+                .replace("{jobId}", job)
+                .replace("{sessionId}", "alice@alice")
+                .replace("{batchId}", "batch-1")
         } else {
             format!("{method} {path}")
         };
         Row {
             operation: operation.to_owned(),
             right,
-            request: Request::Rest(path.replace("{job}", job), body.to_owned()),
+            request: Request::Rest(path, body.to_owned()),
         }
     };
     rows.into_iter().map(row).collect()
@@ -129,33 +132,28 @@ fn rest(job: &str) -> Vec<Row> {
 
         ("GET /api/v1/batches", "", "", KNOWN),
         ("POST /api/v1/batches", "", r#"{"file": "/a.py"}"#, RUN),
-        ("GET /api/v1/batches/{batchId}", "/api/v1/batches/batch-1", "", SEE_STATEMENT),
-        ("GET /api/v1/batches/{batchId}/log", "/api/v1/batches/batch-1/log", "", READ_RESULT),
-        ("POST /api/v1/batches/{batchId}/cancel", "/api/v1/batches/batch-1/cancel", "", CANCEL),
+        ("GET /api/v1/batches/{batchId}", "", "", SEE_STATEMENT),
+        ("GET /api/v1/batches/{batchId}/log", "", "", READ_RESULT),
+        ("POST /api/v1/batches/{batchId}/cancel", "", "", CANCEL),
         ("PUT /api/v1/files/{name}", "/api/v1/files/a.py", "x", RUN),
 
         ("GET /api/v1/sessions", "", "", KNOWN),
         ("POST /api/v1/sessions", "", r#"{"sessionId": "of-{caller}"}"#, RUN),
-        ("GET /api/v1/sessions/{sessionId}", "/api/v1/sessions/alice@alice", "", SEE),
-        ("GET /api/v1/sessions/{sessionId}/server", "/api/v1/sessions/alice@alice/server", "", SEE),
-        ("GET /api/v1/sessions/{sessionId}/statements", "/api/v1/sessions/alice@alice/statements", "", SEE),
+        ("GET /api/v1/sessions/{sessionId}", "", "", SEE),
+        ("GET /api/v1/sessions/{sessionId}/server", "", "", SEE),
+        ("GET /api/v1/sessions/{sessionId}/statements", "", "", SEE),
         ("POST /api/v1/sessions/{sessionId}/statements", "/api/v1/sessions/own-{caller}/statements", submit, RUN),
         ("GET /api/v1/statements", "", "", KNOWN),
-        ("GET /api/v1/statements/{jobId}", "/api/v1/statements/{job}", "", SEE_STATEMENT),
-        ("GET /api/v1/statements/{jobId}/result", "/api/v1/statements/{job}/result", "", READ_RESULT),
-        ("GET /api/v1/statements/{jobId}/events", "/api/v1/statements/{job}/events", "", SEE_STATEMENT),
-        ("GET /api/v1/statements/{jobId}/profile", "/api/v1/statements/{job}/profile", "", SEE_STATEMENT),
-        ("POST /api/v1/statements/{jobId}/cancel", "/api/v1/statements/{job}/cancel", "", CANCEL),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}",
-            "/api/v1/sessions/alice@alice/statements/{job}", "", SEE_STATEMENT),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/result",
-            "/api/v1/sessions/alice@alice/statements/{job}/result", "", READ_RESULT),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/events",
-            "/api/v1/sessions/alice@alice/statements/{job}/events", "", SEE_STATEMENT),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/profile",
-            "/api/v1/sessions/alice@alice/statements/{job}/profile", "", SEE_STATEMENT),
-        ("POST /api/v1/sessions/{sessionId}/statements/{jobId}/cancel",
-            "/api/v1/sessions/alice@alice/statements/{job}/cancel", "", CANCEL),
+        ("GET /api/v1/statements/{jobId}", "", "", SEE_STATEMENT),
+        ("GET /api/v1/statements/{jobId}/result", "", "", READ_RESULT),
+        ("GET /api/v1/statements/{jobId}/events", "", "", SEE_STATEMENT),
+        ("GET /api/v1/statements/{jobId}/profile", "", "", SEE_STATEMENT),
+        ("POST /api/v1/statements/{jobId}/cancel", "", "", CANCEL),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}", "", "", SEE_STATEMENT),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/result", "", "", READ_RESULT),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/events", "", "", SEE_STATEMENT),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/profile", "", "", SEE_STATEMENT),
+        ("POST /api/v1/sessions/{sessionId}/statements/{jobId}/cancel", "", "", CANCEL),
         ("DELETE /api/v1/sessions/{sessionId}", "/api/v1/sessions/of-alice@alice", "", CHANGE),
     ], job)
 }
@@ -165,19 +163,19 @@ fn console(job: &str) -> Vec<Row> {
     over_http(vec![
         ("GET /", "", "", KNOWN),
         ("GET /statements", "", "", KNOWN),
-        ("GET /statements/{jobId}", "/statements/{job}", "", SEE_STATEMENT),
-        ("GET /statements/{jobId}/profile", "/statements/{job}/profile", "", SEE_STATEMENT),
-        ("POST /statements/{jobId}/cancel", "/statements/{job}/cancel", "", CANCEL),
-        ("GET /statements/{jobId}/result.csv", "/statements/{job}/result.csv", "", READ_RESULT),
-        ("GET /statements/{jobId}/result.arrow", "/statements/{job}/result.arrow", "", READ_RESULT),
-        ("GET /statements/{jobId}/result.xlsx", "/statements/{job}/result.xlsx", "", READ_RESULT),
-        ("GET /statements/{jobId}/result.json", "/statements/{job}/result.json", "", READ_RESULT),
+        ("GET /statements/{jobId}", "", "", SEE_STATEMENT),
+        ("GET /statements/{jobId}/profile", "", "", SEE_STATEMENT),
+        ("POST /statements/{jobId}/cancel", "", "", CANCEL),
+        ("GET /statements/{jobId}/result.csv", "", "", READ_RESULT),
+        ("GET /statements/{jobId}/result.arrow", "", "", READ_RESULT),
+        ("GET /statements/{jobId}/result.xlsx", "", "", READ_RESULT),
+        ("GET /statements/{jobId}/result.json", "", "", READ_RESULT),
         ("GET /sessions", "", "", KNOWN),
-        ("GET /sessions/{sessionId}", "/sessions/alice@alice", "", SEE),
+        ("GET /sessions/{sessionId}", "", "", SEE),
         ("POST /sessions/{sessionId}/close", "/sessions/of-alice@alice/close", "", CHANGE),
         ("GET /batches", "", "", KNOWN),
-        ("GET /batches/{batchId}", "/batches/batch-1", "", SEE_STATEMENT),
-        ("POST /batches/{batchId}/cancel", "/batches/batch-1/cancel", "", CANCEL),
+        ("GET /batches/{batchId}", "", "", SEE_STATEMENT),
+        ("POST /batches/{batchId}/cancel", "", "", CANCEL),
         ("GET /sql", "", "", KNOWN),
         ("POST /sql/split", "", "SELECT 1", KNOWN),
         ("GET /sql/names", "/sql/names?session=alice", "", RUN),
