@@ -65,8 +65,8 @@ async fn health_metrics_and_prometheus() {
 
     let text = client.get("/actuator/prometheus").await;
     assert!(text.header("content-type").starts_with("text/plain"));
-    text.assert_contains("\nlibra_sessions_active 1\n");
-    text.assert_contains("http_server_requests_seconds_count");
+    text.assert_contains("\nlibra_sessions_active 1\n")
+        .assert_contains("http_server_requests_seconds_count");
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::rest::client::{Answer, Client, request};
-use crate::rest::node::{TestNode, guarded};
+use crate::rest::node::{TestNode, guarded, settings};
 
 const BATCHES: &str = "/api/v1/batches";
 const PROGRAM: &str = r#"{"file": "/a.py"}"#;
@@ -97,8 +97,9 @@ async fn a_driver_with_another_protocol_version_fails_its_batch() {
 async fn a_program_runs_once_though_two_drivers_start() {
     let node = TestNode::shared().await;
     let upload = node.client.put("/api/v1/files/job.py", "print(1)").await;
-    upload.assert_status(200);
-    upload.assert_has(json!({ "name": "job.py", "length": 8 }));
+    upload
+        .assert_status(200)
+        .assert_has(json!({ "name": "job.py", "length": 8 }));
     let body = json!({
         "file": "libra:job.py", "args": ["2026-12-01", "--password", "hunter2"], "name": "nightly",
         "conf": {"spark.sql.shuffle.partitions": "8"}, "tags": ["etl"],
@@ -106,8 +107,9 @@ async fn a_program_runs_once_though_two_drivers_start() {
     let id = submit(&node, body).await;
     assert_eq!(id, "batch-1");
     let queued = get(&node, &id).await;
-    queued.assert_has(json!({ "state": "queued", "name": "nightly" }));
-    queued.assert_lacks("hunter2");
+    queued
+        .assert_has(json!({ "state": "queued", "name": "nightly" }))
+        .assert_lacks("hunter2");
 
     // No driver runs before the launch is committed.
     assert_eq!(admit(&node, &id, "early").await["wanted"], false);

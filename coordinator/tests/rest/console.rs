@@ -1,7 +1,7 @@
 //! The pages of the console, as a browser gets them without JavaScript.
 
 use http::Method;
-use libra_config::Authentication;
+
 use tokio::time::Duration;
 
 use crate::rest::client::{Answer, BROWSER, Client, request};
@@ -148,17 +148,18 @@ async fn a_failed_statement_shows_its_error_in_lists_and_its_result_can_be_downl
         "/statements?text=NOWHERE&state=failed&user=&since=&until=",
     ] {
         let page = page(client, path).await;
-        page.assert_contains("TABLE_OR_VIEW_NOT_FOUND");
-        page.assert_contains("the table is not there");
-        page.assert_lacks("<script>alert");
+        page.assert_contains("TABLE_OR_VIEW_NOT_FOUND")
+            .assert_contains("the table is not there")
+            .assert_lacks("<script>alert");
     }
     page(client, "/statements?text=elsewhere")
         .await
         .assert_contains("No statements.");
 
     let shown = page(client, &format!("/statements/job-{succeeded}")).await;
-    shown.assert_contains("<td>&lt;b&gt;</td>");
-    shown.assert_contains(r#"<td class="null">null</td>"#);
+    shown
+        .assert_contains("<td>&lt;b&gt;</td>")
+        .assert_contains(r#"<td class="null">null</td>"#);
     let less = page(client, &format!("/statements/job-{succeeded}?rows=1")).await;
     assert!(less.text().contains("More rows") && !less.text().contains(r#"class="null""#));
     let result = |form| format!("/statements/job-{succeeded}/result.{form}");
@@ -228,8 +229,7 @@ async fn pools_and_settings_are_changed_by_forms_of_this_site_only() {
         "state": "paused", "queued": 0, "running": 0 });
     assert_eq!(pools["pools"][0], expected);
     let wrong = send(client, "/pools/default", &pool.replace("=5", "=x"), &[]).await;
-    wrong.assert_status(400);
-    wrong.assert_contains("a whole number");
+    wrong.assert_status(400).assert_contains("a whole number");
 
     let sent = "session.max-sessions=7&was.session.max-sessions=10";
     send(client, "/settings", sent, &[])
@@ -424,12 +424,10 @@ async fn the_editor_hears_that_spark_did_not_answer() {
 #[tokio::test]
 async fn the_overview_counts_the_same_statements_in_its_tile_and_below() {
     let node = TestNode::shared().await;
-    let statements = "/api/v1/sessions/default/statements?wait=0";
+
     let work = async {
         for job in 1..=100 {
-            node.client
-                .post(statements, r#"{"code": "SELECT 1"}"#)
-                .await;
+            node.client.submit("SELECT 1").await;
             node.succeed_without_rows(job).await;
         }
     };

@@ -30,8 +30,9 @@ async fn a_statement_is_found_after_its_result_has_gone() {
         .client
         .get("/api/v1/statements/job-1?wait=1&rows=5")
         .await;
-    found.assert_status(200);
-    found.assert_has(json!({ "code": "SELECT * FROM orders", "tags": ["of-ann", "all"] }));
+    found
+        .assert_status(200)
+        .assert_has(json!({ "code": "SELECT * FROM orders", "tags": ["of-ann", "all"] }));
     assert_eq!(found.json["result"]["rowCount"], 1);
     assert_eq!(found.json["result"]["rows"], json!([]));
     node.client

@@ -3,7 +3,6 @@
 use libra_service::ErrorCode;
 use serde_json::json;
 
-use crate::rest::client::request;
 use crate::rest::node::{TestNode, operator};
 
 const SESSIONS: &str = "/api/v1/sessions";

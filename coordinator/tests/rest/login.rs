@@ -132,8 +132,7 @@ async fn only_pages_lead_to_the_login() {
     let login = "/login?next=%2Factuator%2Fmetrics%3Fstale%3Dtrue";
     assert_eq!(page.header("location"), login);
     let page = send(&node, Method::GET, login, &html).await;
-    page.assert_status(200);
-    page.assert_contains("Token");
+    page.assert_status(200).assert_contains("Token");
     for (uri, headers) in [("/api/v1/me", &html[..]), ("/actuator/metrics", &[])] {
         send(&node, Method::GET, uri, headers)
             .await
@@ -357,6 +356,5 @@ async fn single_sign_on_reports_an_unavailable_provider() {
     config.security.jwt.issuer = format!("{}/away", provider.url);
     let node = TestNode::with(config).await;
     let answer = send(&node, Method::POST, "/login/provider", &[OWN]).await;
-    answer.assert_status(503);
-    answer.assert_contains("does not answer");
+    answer.assert_status(503).assert_contains("does not answer");
 }

@@ -26,8 +26,8 @@ async fn pages_of_json() {
     let client = &node.client;
     let all = client.get(RESULT).await;
     assert_eq!(all.header("content-type"), "application/json");
-    all.assert_has(json!({ "jobId": "job-1", "offset": 0 }));
-    all.assert_contains("9223372036854775807");
+    all.assert_has(json!({ "jobId": "job-1", "offset": 0 }))
+        .assert_contains("9223372036854775807");
     assert_eq!(all.json["rows"].as_array().unwrap().len(), 3);
     assert_eq!(client.get(RESULT).await.bytes, all.bytes);
     let page = client.get(&format!("{RESULT}?offset=1&limit=1")).await.json;

@@ -204,9 +204,14 @@ async fn the_same_key_gives_the_same_statement() {
     let client = &node.client;
     let uri = "/api/v1/sessions/default/statements";
     let key = [("idempotency-key", "k-1")];
+    let insert = r#"{"code":"INSERT INTO t SELECT 1","pool":"default"}"#;
     let soon = format!("{uri}?wait=0.1");
-    let first = client.post_with(SUBMIT, r#"{"code":"a","pool":"default"}"#, &key);
-    let copy = client.post_with(&soon, r#"{ "pool":"default", "code":"a" }"#, &key);
+    let first = client.post_with(SUBMIT, insert, &key);
+    let copy = client.post_with(
+        &soon,
+        r#"{ "pool":"default", "code":"INSERT INTO t SELECT 1" }"#,
+        &key,
+    );
     let (first, copy) = tokio::join!(first, copy);
     assert_eq!(first.json["jobId"], "job-1");
     assert_eq!(copy.json["jobId"], "job-1", "copies in flight are one");
@@ -225,9 +230,7 @@ async fn the_same_key_gives_the_same_statement() {
     node.succeed_without_rows(1).await;
     // The second repetition finds the statement in the history.
     for _ in 0..2 {
-        let late = client
-            .post_with(uri, r#"{"code":"a","pool":"default"}"#, &key)
-            .await;
+        let late = client.post_with(uri, insert, &key).await;
         late.assert_status(200)
             .assert_has(json!({ "jobId": "job-1" }));
         assert_eq!(late.header("idempotent-replayed"), "true");
