@@ -42,9 +42,9 @@ mod wait;
 mod yarn;
 
 pub use api::{
-    Api, Cancel, ClusterStatus, Error, Node, NodeRole, NodeState, Pool, PoolList, Problem, Reply,
-    ResultPage, Session, SessionList, SessionState, State, Statement, StatementList, Submit,
-    Timestamp, UsageList, WaitReason,
+    Api, ClusterStatus, Error, Node, NodeState, Pool, PoolList, Problem, Reply, ResultPage,
+    Session, SessionList, SessionState, State, Statement, StatementList, Submit, UsageList,
+    WaitReason,
 };
 pub use cluster::{Cluster, ClusterBuilder, Profile};
 pub use command::{CommandOutput, create_token, libra, libra_on_terminal};

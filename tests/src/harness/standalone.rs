@@ -83,8 +83,7 @@ pub struct Standalone {
     master: u16,
     web: u16,
     submissions: u16,
-    /// Absent = nothing can run here.
-    worker: Option<GroupProcess>,
+    worker: GroupProcess,
     _master: GroupProcess,
     home: PathBuf,
     _dir: TempDir,
@@ -99,31 +98,15 @@ impl Standalone {
     /// # Errors
     /// If `SPARK_HOME` is not set, or the worker does not register with the master in time.
     pub async fn start(cores: u32, memory: u32) -> Result<Self> {
-        Self::start_with(Some((cores, memory))).await
-    }
-
-    /// Starts a master without workers: it accepts drivers, but they never run.
-    ///
-    /// # Errors
-    /// As [`Standalone::start`].
-    pub async fn without_workers() -> Result<Self> {
-        Self::start_with(None).await
-    }
-
-    async fn start_with(worker: Option<(u32, u32)>) -> Result<Self> {
         let home = PathBuf::from(required("SPARK_HOME")?);
         let dir = tempfile::tempdir()?;
         let (master, web, submissions) = (free_port()?, free_port()?, free_port()?);
         let (spark, folder) = (spark_in(&home), dir.path());
         let command = spark.master(folder, master, web, submissions);
         let own_master = GroupProcess::start("master", command, &folder.join("master.log"))?;
-        let start_worker = |(cores, memory): (u32, u32)| {
-            let url = format!("spark://127.0.0.1:{master}");
-            let command = spark.worker(folder, 0, &url, cores, u64::from(memory) << 10);
-            GroupProcess::start("worker", command, &folder.join("worker.log"))
-        };
-        let worker = worker.map(start_worker).transpose()?;
-        let workers = u32::from(worker.is_some());
+        let url = format!("spark://127.0.0.1:{master}");
+        let command = spark.worker(folder, 0, &url, cores, u64::from(memory) << 10);
+        let worker = GroupProcess::start("worker", command, &folder.join("worker.log"))?;
         let started = Self {
             master,
             web,
@@ -137,10 +120,7 @@ impl Standalone {
                 .into(),
         };
         until("the master and its worker", READY_WITHIN, || async {
-            Ok(started
-                .view()
-                .await
-                .is_ok_and(|view| view.workers == workers))
+            Ok(started.view().await.is_ok_and(|view| view.workers == 1))
         })
         .await?;
         Ok(started)
@@ -208,8 +188,8 @@ impl Standalone {
 
     /// The process group of the worker, its drivers and its executors.
     #[must_use]
-    pub fn process_group(&self) -> Option<u32> {
-        self.worker.as_ref().map(GroupProcess::pid)
+    pub fn process_group(&self) -> u32 {
+        self.worker.pid()
     }
 
     /// Port of the server that starts the drivers of batches.
@@ -299,7 +279,6 @@ impl Standalone {
     /// The processes of the worker whose command line contains `text`, each with its command line.
     fn processes(&self, text: &str) -> Result<BTreeMap<u32, String>> {
         let mut found = BTreeMap::new();
-        let worker = self.worker.as_ref().map(GroupProcess::pid);
         for entry in fs::read_dir("/proc")? {
             let entry = entry?;
             let pid = entry
@@ -316,7 +295,7 @@ impl Standalone {
                 .next()
                 .and_then(|rest| rest.split(' ').nth(3)?.parse().ok());
             let command = read("cmdline");
-            if group.is_some() && group == worker && command.contains(text) {
+            if group == Some(self.process_group()) && command.contains(text) {
                 found.insert(pid, command);
             }
         }

@@ -4,7 +4,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use reqwest::header::HeaderMap;
 use reqwest::tls::TlsInfo;
 use reqwest::{Certificate, Identity};
 use rustls::pki_types::CertificateDer;
@@ -88,16 +87,6 @@ impl Certificates {
         let shown = response.extensions().get::<TlsInfo>();
         let in_file = CertificateDer::from_pem_file(self.file(&format!("node-{node}")))?;
         Ok(shown.and_then(TlsInfo::peer_certificate) == Some(in_file.as_ref()))
-    }
-
-    /// An HTTP client that trusts the nodes and sends these headers with every request.
-    ///
-    /// # Errors
-    /// If the CA cannot be read.
-    pub fn client_with(&self, headers: HeaderMap) -> Result<reqwest::Client> {
-        let trusted = Certificate::from_pem_bundle(&fs::read(self.file("node-ca"))?)?;
-        let builder = http_client_builder().tls_certs_only(trusted);
-        Ok(builder.default_headers(headers).build()?)
     }
 
     /// A channel to a node's gRPC port.

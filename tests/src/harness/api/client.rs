@@ -114,15 +114,6 @@ impl Reply {
     }
 }
 
-/// Response to a cancel request.
-#[derive(Debug, Clone)]
-pub struct Cancel {
-    /// The statement in the response.
-    pub statement: Statement,
-    /// Time when the response was complete.
-    pub answered: Instant,
-}
-
 /// The REST API of one coordinator.
 #[derive(Debug, Clone)]
 pub struct Api {
@@ -301,13 +292,10 @@ impl Api {
     ///
     /// # Errors
     /// If the response does not match the API contract.
-    pub async fn cancel(&self, session: &str, job: &str) -> Result<Cancel> {
+    pub async fn cancel(&self, session: &str, job: &str) -> Result<Statement> {
         let path = format!("sessions/{session}/statements/{job}/cancel");
         let reply = self.send(self.request(Method::POST, &path)).await?;
-        Ok(Cancel {
-            statement: reply.json(&[200])?,
-            answered: reply.at,
-        })
+        reply.json(&[200])
     }
 
     /// One session.

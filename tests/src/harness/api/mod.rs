@@ -5,11 +5,11 @@
 
 mod client;
 
-pub use client::{Api, Cancel, Reply};
+pub use client::{Api, Reply};
 pub(super) use client::{http_client, http_client_builder};
 pub use libra_api::{
     Cluster as ClusterStatus, Error, Node, Pool, PoolList, Problem, ResultPage, Session,
-    SessionList, Statement, StatementList, SubmitRequest as Submit, Timestamp, UsageList,
+    SessionList, Statement, StatementList, SubmitRequest as Submit, UsageList,
 };
-pub use libra_proto::admin::{NodeRole, NodeState, SessionState, WaitReason};
+pub use libra_proto::admin::{NodeState, SessionState, WaitReason};
 pub use libra_proto::events::StatementState as State;

@@ -36,15 +36,7 @@ impl Site {
         let (first, second) = try_join(lake.spark().start(), lake.spark().start()).await?;
         let cluster = Cluster::on(&format!("{},{}", first.address(), second.address()));
         let mut settings = BTreeMap::from_iter(lake.spark_settings());
-        for (key, value) in [
-            ("spark.driver.extraClassPath", lake.jars.as_str()),
-            (
-                "spark.driver.extraJavaOptions",
-                "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m",
-            ),
-        ] {
-            settings.insert(key.to_owned(), value.to_owned());
-        }
+        settings.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
         let cluster = (lake.metastore.configure_exclusive_servers(cluster))
             .set("spark.launch.config", json!(settings))
             .set("spark.server-groups.default.sharing", "per-user");

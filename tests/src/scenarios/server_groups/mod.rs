@@ -94,10 +94,7 @@ impl Scenario for ServerGroups {
         let mut script = python
             .arg(format!("--config={size}"))
             .arg(format!("--worker-cores={WORKER_CORES}"))
-            .arg(format!(
-                "--worker-group={}",
-                spark.process_group().context("no worker")?
-            ))
+            .arg(format!("--worker-group={}", spark.process_group()))
             .stdout(Stdio::piped())
             .spawn()?;
         let mut lines = BufReader::new(script.stdout.take().context("no output")?).lines();

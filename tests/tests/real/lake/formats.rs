@@ -73,12 +73,7 @@ async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let spark = || quick_spark(&lake).conf("spark.libra.sharedFolder", "s3a://team/shared");
     let (one, other) = tokio::try_join!(spark().start(), spark().start())?;
     let mut of_batches: BTreeMap<_, _> = lake.spark_settings().into_iter().collect();
-    for (key, value) in [
-        ("spark.driver.extraClassPath", lake.jars.as_str()),
-        ("spark.driver.extraJavaOptions", "-XX:TieredStopAtLevel=1"),
-    ] {
-        of_batches.insert(key.to_owned(), value.to_owned());
-    }
+    of_batches.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
     let node = Libra::on(&format!("{},{}", one.address(), other.address()))
         .set("spark.catalog.metastore", lake.metastore.uri())
         .set("spark.catalog.warehouse", "s3a://lake/warehouse")

@@ -28,11 +28,6 @@ pub(crate) fn with_local_drivers(node: LibraBuilder) -> Result<LibraBuilder> {
     Ok(node
         .set("spark.launch.spark-home", variable("SPARK_HOME")?)
         .set("spark.launch.jar", variable("LIBRA_TEST_PLUGIN")?)
-        // Java's second compiler costs more than it saves in a test.
-        .env(
-            "SPARK_SUBMIT_OPTS",
-            "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m",
-        )
         .env("SPARK_LOCAL_IP", "127.0.0.1")
         .env("SPARK_LIBRA_PARENT", &std::process::id().to_string()))
 }

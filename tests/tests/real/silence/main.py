@@ -24,7 +24,7 @@ HERE = Path(__file__).resolve().parent
 LIBRA = os.environ["LIBRA_TEST_BIN"]
 SPARK_JARS = Path(HIVE_2).parent
 OPENS = [f"--add-opens=java.base/{it}=ALL-UNNAMED" for it in ("java.nio", "sun.util.calendar")]
-JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", *OPENS, "-cp"]
+JAVA = ["java", *OPENS, "-cp"]
 GATE = (
     "SELECT id FROM range(0, 1000000, 1, 1) WHERE "
     "concat(reflect('java.lang.Thread', 'sleep', 500L), reflect('java.lang.System', 'getProperty', 'gate')) = 'nullopen' LIMIT 1"

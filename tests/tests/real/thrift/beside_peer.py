@@ -22,7 +22,7 @@ HERE = Path(__file__).parent
 LIBRA, PEER = map(int, sys.argv[5:7])
 HIVE_2, HIVE_4 = sys.argv[7:9]
 SCRIPT = HERE / "script.sql"
-JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-cp"]
+JAVA = ["java", "-Dfile.encoding=UTF-8", "-cp"]
 TABLES = [
     "CREATE SCHEMA sales",
     """CREATE TABLE sales.items (id INT COMMENT 'the key', name VARCHAR(9), price DECIMAL(10, 2), sold TIMESTAMP,

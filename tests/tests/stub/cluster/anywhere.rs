@@ -54,7 +54,7 @@ async fn any_node_submits_shows_reads_and_cancels_a_statement() -> Result<()> {
         .await?;
     }
     let cancel = one.cancel(&session, &hanging.job_id).await?;
-    assert!(cancel.statement.cancel_requested_at.is_some() || cancel.statement.state.has_ended());
+    assert!(cancel.cancel_requested_at.is_some() || cancel.state.has_ended());
     let ended = cluster.api(2)?.ended(&hanging.job_id, TIME_LIMIT).await?;
     assert_eq!(ended.state, State::Cancelled, "{:?}", ended.error);
 
