@@ -11,7 +11,7 @@ mod fault_loop;
 pub mod figures;
 pub mod flood;
 pub mod harness;
-pub mod kill;
+pub mod load;
 pub mod report;
 pub mod scenarios;
 pub mod scene;

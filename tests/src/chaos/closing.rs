@@ -15,8 +15,8 @@ use super::referee::Referee;
 use super::rig::Rig;
 use crate::evidence::{Dialect, Evidence, ExpectedEnd, FinalNodeState, History, Injection, Work};
 use crate::harness::{Api, Marker, State, Statement, Submit, until, until_some};
-use crate::kill::calls::Calls;
-use crate::kill::targets::Targets;
+use crate::load::calls::Calls;
+use crate::load::targets::Targets;
 
 /// Number of results to read again on every node: results that clients have read before, and
 /// others.

@@ -6,7 +6,7 @@ use libra_proto::raft::{Envelope, HelloRequest, ReadIndexRequest};
 use libra_tests::harness::{
     Api, Certificates, Cluster, ClusterBuilder, Libra, free_port, libra, until, until_some,
 };
-use libra_tests::kill::RetryingClients;
+use libra_tests::load::RetryingClients;
 use libra_tests::scene::{TIME_LIMIT, nothing_ran_twice, stub, three_nodes};
 use libra_tests::stub::process::StubProcess;
 use tonic::Code;

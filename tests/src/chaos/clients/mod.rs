@@ -3,7 +3,7 @@
 //! - [`prober`]: one client for each probed session. Shows when the session is available.
 //! - [`watcher`]: reads sessions and lists of statements on any node.
 //! - [`register`]: writes and reads numbers, to check that reads are linearizable.
-//! - [`crate::kill`] has the clients that run all kinds of statements, and those that retry a
+//! - [`crate::load`] has the clients that run all kinds of statements, and those that retry a
 //!   request once.
 //!
 //! **Invariant:** every client has its own random numbers, derived from the seed, and every wait
@@ -25,10 +25,10 @@ use crate::dice::Dice;
 use crate::evidence::{Dialect, History, Micros, Recorder};
 use crate::fault_loop;
 use crate::harness::{Api, sleep_for, until};
-use crate::kill::RetryingClients;
-use crate::kill::calls::Calls;
-use crate::kill::client::{Client, Stop};
-use crate::kill::targets::Targets;
+use crate::load::RetryingClients;
+use crate::load::calls::Calls;
+use crate::load::client::{Client, Stop};
+use crate::load::targets::Targets;
 use crate::report::Report;
 
 /// Request timeout of clients that measure availability.

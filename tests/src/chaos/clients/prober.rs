@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use super::pause;
 use crate::evidence::{Answer, Dialect, Served, Work};
 use crate::harness::State;
-use crate::kill::calls::Calls;
-use crate::kill::client::{Stop, follow};
+use crate::load::calls::Calls;
+use crate::load::client::{Stop, follow};
 
 /// Duration of a statement in Spark, in ms.
 const STATEMENT_MS: u64 = 10;

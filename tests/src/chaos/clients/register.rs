@@ -10,8 +10,8 @@ use crate::checkers::FIRST;
 use crate::dice::Dice;
 use crate::evidence::{Outcome, RegisterRead, RegisterWrite};
 use crate::harness::{PoolList, until};
-use crate::kill::calls::{Calls, outcome};
-use crate::kill::client::Stop;
+use crate::load::calls::{Calls, outcome};
+use crate::load::client::Stop;
 
 /// Pools whose weights are the registers.
 const KEYS: [&str; 2] = ["register-1", "register-2"];

@@ -8,8 +8,8 @@ use super::pause;
 use crate::dice::Dice;
 use crate::evidence::{NewestSeen, OwnerSeen};
 use crate::harness::{Session, StatementList};
-use crate::kill::calls::Calls;
-use crate::kill::client::Stop;
+use crate::load::calls::Calls;
+use crate::load::client::Stop;
 
 const PAUSE_MS: u64 = 25;
 

@@ -17,7 +17,7 @@ use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::fault_loop::Client;
 use crate::harness::{Api, Cluster, Marker, Standalone, until, until_some};
-use crate::kill::targets::Targets;
+use crate::load::targets::Targets;
 use crate::report::Report;
 use crate::scene::NOWHERE;
 

@@ -10,7 +10,7 @@ use libra_proto::admin::{
 };
 use libra_proto::backup::BackupReader;
 use libra_tests::harness::{Cluster, until};
-use libra_tests::kill::RetryingClients;
+use libra_tests::load::RetryingClients;
 
 use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::until;
-use libra_tests::kill::RetryingClients;
+use libra_tests::load::RetryingClients;
 
 use super::{TIME_LIMIT, nothing_ran_twice, stub, three_nodes};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use libra_proto::admin::{AddNodeRequest, DrainNodeRequest, UndrainNodeRequest};
 use libra_tests::harness::{Cluster, until, until_some};
-use libra_tests::kill::RetryingClients;
+use libra_tests::load::RetryingClients;
 
 use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::Statement;
-use libra_tests::kill::RetryingClients;
+use libra_tests::load::RetryingClients;
 use reqwest::Method;
 
 use super::{

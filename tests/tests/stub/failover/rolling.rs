@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::Profile;
-use libra_tests::kill::RetryingClients;
+use libra_tests::load::RetryingClients;
 
 use super::{
     TIME_LIMIT, nothing_ran_twice, sql, stub, three_nodes, until_running, until_succeeded,
