@@ -6,6 +6,7 @@
 #
 # With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
 # release. Packages and classes are named below org.libra.spark: `compat`, `rights.GrantsTest`. Default: all.
+# Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
 #
 # Needs a JDK 17 or later, and Maven for the first run, which downloads JUnit.
 set -eu
@@ -18,6 +19,7 @@ case "${1:-}" in
     build_home="$("$here/spark.sh" "${releases% *}")"
     SPARK_HOME="$("$here/spark.sh" "${releases#* }")"
     export SPARK_HOME
+    unset LIBRA_TEST_PLUGIN
     shift
     ;;
   *) build_home="${SPARK_HOME:?set SPARK_HOME to the Spark that the plug-in is tested with, or name a version}" ;;
@@ -34,7 +36,11 @@ junit="$("$here/../../tests/jar.sh" org.junit.platform:junit-platform-console-st
 
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
-SPARK_HOME="$build_home" "$here/build.sh" "$work/plug-in.jar"
+if [ -n "${LIBRA_TEST_PLUGIN:-}" ]; then
+  cp "$LIBRA_TEST_PLUGIN" "$work/plug-in.jar"
+else
+  SPARK_HOME="$build_home" "$here/build.sh" "$work/plug-in.jar"
+fi
 class_path="$work/classes:$work/plug-in.jar:$junit:$SPARK_HOME/jars/*"
 # Without a locale, JDK 17 would read the sources as ASCII. A short run is cheaper without the optimizing compiler.
 find "$here/src/test/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC \
@@ -43,7 +49,10 @@ find "$here/src/test/java" -name '*.java' -exec "${bin}javac" -J-XX:TieredStopAt
 unset AWS_SECRET_ACCESS_KEY
 # Spark reads memory of the JVM that is closed to libraries.
 opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.invoke java.nio java.util sun.nio.ch)"
+# Spark outgrows the initial heap, and the small code cache that a JVM has without the optimizing compiler.
+memory="-Xms1g -XX:MetaspaceSize=256m -XX:ReservedCodeCacheSize=240m"
 # shellcheck disable=SC2086  # several options
-"${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $opened -Dlibra.examples="$here/../../proto/plugin" \
+"${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $memory $opened -Dlibra.examples="$here/../../proto/plugin" \
   -cp "$here/src/test/resources:$class_path" org.junit.platform.console.ConsoleLauncher \
   execute ${selected:---select-package org.libra.spark} --fail-if-no-tests --details summary --disable-banner
+[ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandRightsTest"

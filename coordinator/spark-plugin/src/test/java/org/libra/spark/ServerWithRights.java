@@ -57,7 +57,6 @@ final class ServerWithRights implements AutoCloseable {
 
   ServerWithRights(Path warehouse) {
     first = LocalSpark.start(warehouse).session();
-    first.sparkContext().conf().set("spark.sql.shuffle.partitions", "1");
     LibraExtensions.install();
     push();
   }

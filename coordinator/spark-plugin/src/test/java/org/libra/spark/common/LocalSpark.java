@@ -11,14 +11,20 @@ import org.apache.spark.sql.execution.CommandExecutionMode;
 public record LocalSpark(SparkSession session) {
   /** Starts Spark with an empty catalog in memory. */
   public static LocalSpark start(Path warehouse) {
+    // With a class loader for each session, Spark would compile the same code again for each.
     return new LocalSpark(
-        SparkSession.builder()
-            .master("local[1]")
-            .config("spark.ui.enabled", "false")
-            .config("spark.driver.host", "127.0.0.1")
-            .config("spark.driver.bindAddress", "127.0.0.1")
-            .config("spark.sql.warehouse.dir", warehouse.toString())
-            .getOrCreate());
+        builder(warehouse).config("spark.sql.artifact.isolation.enabled", "false").getOrCreate());
+  }
+
+  /** Returns the settings of a small Spark that listens only on this machine. */
+  public static SparkSession.Builder builder(Path warehouse) {
+    return SparkSession.builder()
+        .master("local[1]")
+        .config("spark.ui.enabled", "false")
+        .config("spark.driver.host", "127.0.0.1")
+        .config("spark.driver.bindAddress", "127.0.0.1")
+        .config("spark.sql.shuffle.partitions", "1")
+        .config("spark.sql.warehouse.dir", warehouse.toString());
   }
 
   /** Runs statements that create objects. The user becomes their owner. */

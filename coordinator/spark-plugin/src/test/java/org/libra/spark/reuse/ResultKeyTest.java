@@ -29,7 +29,6 @@ class ResultKeyTest {
       spark.conf().set("spark.sql.codegen.wholeStage", "false");
       spark.conf().set("spark.sql.codegen.factoryMode", "NO_CODEGEN");
       spark.conf().set("spark.sql.adaptive.enabled", "false");
-      spark.conf().set("spark.sql.shuffle.partitions", "1");
       spark.sql("CREATE TABLE empty (id INT) USING parquet");
       Map<String, String> rowsOfKeys = new TreeMap<>();
       Map<String, String> refused = new TreeMap<>();

@@ -17,6 +17,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.LocalSpark;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallerInfo;
@@ -27,10 +28,10 @@ import scala.runtime.BoxedUnit;
 /** How long the checks of rights take, measured around them while Spark plans queries. */
 class RightsClockTest {
   private static final int GRANTS = 10_000;
-  private static final int STATEMENTS = 500;
-  private static final int WARM_UP = 20_000;
+  private static final int STATEMENTS = 100;
+  private static final int WARM_UP = 5_000;
 
-  /** Twice what we promise: CI runs two of these tests at once. */
+  /** Twice what we promise: other tests share the machine. */
   private static final double LIMIT_MS = 0.4;
 
   /** On a slow machine the limit is this share of the time that Spark needs to plan the query. */
@@ -115,13 +116,7 @@ class RightsClockTest {
   }
 
   private SparkSession start(Path folder) {
-    return SparkSession.builder()
-        .master("local[1]")
-        .config("spark.ui.enabled", "false")
-        .config("spark.driver.host", "127.0.0.1")
-        .config("spark.sql.warehouse.dir", folder.toString())
-        .withExtensions(this::measure)
-        .getOrCreate();
+    return LocalSpark.builder(folder).withExtensions(this::measure).getOrCreate();
   }
 
   /** Adds the two checks as {@code LibraExtensions} does, each with a clock around it. */

@@ -31,6 +31,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.LocalSpark;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionMessages;
 import scala.Option;
@@ -50,12 +51,7 @@ class SessionStatesTest {
   @BeforeAll
   static void startSpark(@TempDir Path folder) {
     spark =
-        SparkSession.builder()
-            .master("local[1]")
-            .config("spark.ui.enabled", "false")
-            .config("spark.driver.host", "127.0.0.1")
-            .config("spark.driver.bindAddress", "127.0.0.1")
-            .config("spark.sql.warehouse.dir", folder.toString())
+        LocalSpark.builder(folder)
             .withExtensions(
                 extensions -> {
                   extensions.injectPlanNormalizationRule(
