@@ -43,7 +43,7 @@ pub(super) struct Batches {}
 impl Scenario for Batches {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let program = Program::compile()?;
-        let spark = Standalone::start_for_many_drivers(4, RUNNING + 1).await?;
+        let spark = Standalone::start(4, RUNNING + 1).await?;
         let builder = Cluster::on(NOWHERE).isolated(1);
         let builder = builder.set("libra.batches.max-running", RUNNING);
         let mut cluster = spark.configure_cluster(builder).start().await?;
