@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use libra_proto::registry::applied;
 use libra_proto::types::MAX_STATEMENT_BYTES;
 use libra_proto::types::{Change, NodeId};
 use libra_raft::{FeedEvent, Node, Outcome, ProposeError, ReadError, Role};

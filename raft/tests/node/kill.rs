@@ -20,7 +20,7 @@ async fn child(dir: &Path) {
         tokio::spawn(async move {
             for number in (first + writer..).step_by(usize::try_from(WRITERS).unwrap()) {
                 handle.propose(put_pool(number)).await.unwrap();
-                writeln!(std::io::stdout(), "applied {number}").unwrap();
+                writeln!(std::io::stdout().lock(), "applied {number}").unwrap();
             }
         })
     });

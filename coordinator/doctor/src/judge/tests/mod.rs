@@ -5,6 +5,7 @@ mod nodes;
 mod server_groups;
 mod spark;
 
+use clap::ValueEnum;
 use libra_proto::admin::{
     Build, ClusterStatusResponse, DiagnoseResponse, DiskDiagnosis, FsyncDiagnosis, LeaseDiagnosis,
     LockState, Node, NodeRole, NodeState, PluginState, RaftDiagnosis, Reachable, ServerDiagnosis,
