@@ -3,6 +3,7 @@
 use http::Method;
 use libra_proto::registry::Mode;
 use libra_rest::HttpOptions;
+use serde_json::json;
 
 use crate::rest::client::request;
 use crate::rest::node::TestNode;

@@ -184,6 +184,8 @@ async fn check_calls_of_nodes(ours: &Certificates, port: u16) -> Result<()> {
     }
     // The handshake fails, so no service has answered.
     let refused = call_as_node(ours, port, Some("other"), 2).await;
+    std::fs::remove_file(ours.file("other"))?;
+    std::fs::remove_file(ours.file("other-key"))?;
     let answers = [Code::Unauthenticated, Code::PermissionDenied];
     ensure!(
         refused.is_err_and(|code| !answers.contains(&code)),

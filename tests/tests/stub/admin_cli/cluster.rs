@@ -57,9 +57,9 @@ async fn commands_add_promote_drain_and_remove_nodes() -> Result<()> {
     three
         .script(&format!(
             "$ nodes add 4 {address}
-         $ nodes promote 4 --timeout 2s
-           exit 4
-           has not caught up"
+             $ nodes promote 4 --timeout 2s
+               exit 4
+               has not caught up"
         ))
         .await?;
     cluster.spawn(4)?;
@@ -94,8 +94,8 @@ async fn commands_add_promote_drain_and_remove_nodes() -> Result<()> {
     three
         .script(
             "$ nodes undrain 1
-         $ nodes drain 1 --yes
-         $ nodes remove 1 --yes",
+             $ nodes drain 1 --yes
+             $ nodes remove 1 --yes",
         )
         .await?;
     assert_eq!(voters(&two).await?, [2, 3, 4]);
@@ -103,7 +103,7 @@ async fn commands_add_promote_drain_and_remove_nodes() -> Result<()> {
     three
         .script(
             "$ events --kind members-changed,leader-elected
-           voters 2, 3, 4",
+               voters 2, 3, 4",
         )
         .await
 }
@@ -115,13 +115,13 @@ async fn commands_move_sessions_and_cancel_statements() -> Result<()> {
     let session = session_owned_by(&cluster, 1).await?;
     two.script(&format!(
         r#"$ sessions show {session} -o json
-           "ownerNode": 1
-         $ sessions move {session} --to 2 --yes -o json
-           "changed": true
-           "ownerNode": 2
-         $ sessions list --node 2 -o json
-           "sessionId": "{session}"
-         $ sessions rebalance --yes"#
+             "ownerNode": 1
+           $ sessions move {session} --to 2 --yes -o json
+             "changed": true
+             "ownerNode": 2
+           $ sessions list --node 2 -o json
+             "sessionId": "{session}"
+           $ sessions rebalance --yes"#
     ))
     .await?;
 
@@ -148,29 +148,29 @@ async fn commands_move_sessions_and_cancel_statements() -> Result<()> {
     three
         .script(&format!(
             r#"$ statements cancel {first}
-         $ statements cancel --session {session} --dry-run -o json
-           "{last}"
-         $ statements cancel --all
-           exit 2
-           without confirmation
-         $ statements show {last} -o json
-           "state": "running"
-         $ statements cancel --session {session} --yes"#
+               $ statements cancel --session {session} --dry-run -o json
+                 "{last}"
+               $ statements cancel --all
+                 exit 2
+                 without confirmation
+               $ statements show {last} -o json
+                 "state": "running"
+               $ statements cancel --session {session} --yes"#
         ))
         .await?;
     until_listed("--state running", 0).await?;
 
     one.script(&format!(
         r#"$ pools pause low-priority -o json
-           "paused": true
-         $ pools resume low-priority -o json
-           "paused": false
-         $ sessions close {session} --yes -o json
-           clos
-         $ events --session {session} -o json
-           "kind":"session-created"
-           "kind":"session-moved"
-           "kind":"statement-ended""#
+             "paused": true
+           $ pools resume low-priority -o json
+             "paused": false
+           $ sessions close {session} --yes -o json
+             clos
+           $ events --session {session} -o json
+             "kind":"session-created"
+             "kind":"session-moved"
+             "kind":"statement-ended""#
     ))
     .await
 }
@@ -276,15 +276,15 @@ async fn check_settings_change(api: &Api, admins: &[Admin; 3]) -> Result<()> {
     admins[2]
         .script(&format!(
             "$ status
-           2 of 2 (session.max-sessions)
-         $ {DOCTOR},limits
-           libra admin settings set session.max-sessions 20
-         $ settings set session.max-sessions 20
-         $ {DOCTOR}
-         $ settings set node.http 127.0.0.1:1 scheduler.slots none
-           exit 2
-           in application.yml of each node
-           a whole number from 1"
+               2 of 2 (session.max-sessions)
+             $ {DOCTOR},limits
+               libra admin settings set session.max-sessions 20
+             $ settings set session.max-sessions 20
+             $ {DOCTOR}
+             $ settings set node.http 127.0.0.1:1 scheduler.slots none
+               exit 2
+               in application.yml of each node
+               a whole number from 1"
         ))
         .await?;
     succeeded(&api.run("three", &select, TIME_LIMIT).await?)

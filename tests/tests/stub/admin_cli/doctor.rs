@@ -23,7 +23,7 @@ async fn doctor_and_the_log_compare_only_keys_that_a_file_sets() -> Result<()> {
     Admin::of(&node)
         .script(
             "$ settings set rights on history.days 7
-         $ pools set default --weight 7",
+             $ pools set default --weight 7",
         )
         .await?;
     let said = doctor(&node).await?;

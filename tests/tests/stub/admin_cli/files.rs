@@ -26,13 +26,13 @@ async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()>
     admin
         .script(&format!(
             "$ backup {file}
-           exit 1
-           already exists
-           --force
-         $ backup {file} --force
-         $ restore {file} --yes
-           exit 1
-           restore into a new cluster"
+               exit 1
+               already exists
+               --force
+             $ backup {file} --force
+             $ restore {file} --yes
+               exit 1
+               restore into a new cluster"
         ))
         .await?;
     assert_eq!(
@@ -46,20 +46,20 @@ async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()>
     admin
         .script(&format!(
             r#"$ restore {file} --dry-run -o json
-           "dryRun": true
-           "statements": 1
-         $ pools list
-           ! kept
-         $ restore {file}
-           exit 2
-           add --yes
-         $ restore {file} --yes -o json
-           "index":
-         $ pools list -o json
-           "name": "kept"
-           "weight": 7
-         $ statements show job-1 -o json
-           "state": "succeeded""#
+                 "dryRun": true
+                 "statements": 1
+               $ pools list
+                 ! kept
+               $ restore {file}
+                 exit 2
+                 add --yes
+               $ restore {file} --yes -o json
+                 "index":
+               $ pools list -o json
+                 "name": "kept"
+                 "weight": 7
+               $ statements show job-1 -o json
+                 "state": "succeeded""#
         ))
         .await?;
 
@@ -70,8 +70,8 @@ async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()>
     admin
         .script(&format!(
             "$ restore {file} --yes
-           exit 1
-           is damaged"
+               exit 1
+               is damaged"
         ))
         .await
 }
@@ -100,10 +100,10 @@ async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> 
     Admin::with_token(&old, &root)
         .script(&format!(
             r#"$ tokens revoke {id} --yes
-         $ backup {whole} -o json
-           "tokens": 5
-         $ backup {bare} --without-tokens -o json
-           "tokens": 0"#
+               $ backup {whole} -o json
+                 "tokens": 5
+               $ backup {bare} --without-tokens -o json
+                 "tokens": 0"#
         ))
         .await?;
     let secret = bob.rsplit('_').next().context("a token without a secret")?;
@@ -115,7 +115,7 @@ async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> 
         Admin::with_token(&new, NEW)
             .script(&format!(
                 "$ restore {arguments} --yes
-           No tokens were restored"
+                   No tokens were restored"
             ))
             .await?;
         assert_eq!(
@@ -128,8 +128,8 @@ async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> 
     Admin::with_token(&new, NEW)
         .script(&format!(
             "$ restore {whole} --yes
-           5 tokens
-           this command is no longer valid"
+               5 tokens
+               this command is no longer valid"
         ))
         .await?;
     let me = Client::with_token(&new.api, &bob).get("me").await?;

@@ -169,11 +169,11 @@ async fn check_groups_of_both_sources(
     admin
         .script(
             "$ groups remove sales bob
-           exit 1
-           remove the user at ldaps://
-         $ groups remove hr bob
-         $ users list
-           staff (LDAP",
+               exit 1
+               remove the user at ldaps://
+             $ groups remove hr bob
+             $ users list
+               staff (LDAP",
         )
         .await?;
     for (bob, request) in &logins {
@@ -185,8 +185,8 @@ async fn check_groups_of_both_sources(
     admin
         .script(
             "$ users disable bob
-         $ users show bob
-           disabled by bootstrap",
+             $ users show bob
+               disabled by bootstrap",
         )
         .await?;
     for (bob, request) in &logins {

@@ -58,7 +58,7 @@ async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result
     admin
         .script(&format!(
             "$ tokens revoke {id} --yes
-         $ backup {folder}/backup"
+             $ backup {folder}/backup"
         ))
         .await?;
 
@@ -87,10 +87,10 @@ async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result
     Admin::with_token(node, &viewer)
         .script(&format!(
             "$ doctor
-           exit 1
-           {missing}
-           lost-quorum.md
-           {LOCAL_CHECK}"
+               exit 1
+               {missing}
+               lost-quorum.md
+               {LOCAL_CHECK}"
         ))
         .await?;
     assert_contains(
@@ -138,15 +138,15 @@ async fn check_only_diagnosis_is_open(node: &Libra, bob: &str, revoked: &str) ->
     Admin::with_token(node, BOOTSTRAP)
         .script(&format!(
             "$ status
-           {LOCAL_CHECK}
-         $ nodes list
-         $ nodes show
-         $ statements list
-           exit 3
-         $ tokens list
-           exit 3
-         $ locks list
-           exit 3"
+               {LOCAL_CHECK}
+             $ nodes list
+             $ nodes show
+             $ statements list
+               exit 3
+             $ tokens list
+               exit 3
+             $ locks list
+               exit 3"
         ))
         .await
 }

@@ -71,9 +71,9 @@ async fn the_bootstrap_token_ends_for_good_when_an_administrator_has_a_token() -
     Admin::with_token(&node, &viewer)
         .script(
             "$ status
-         $ tokens list
-           exit 1
-           is not an admin",
+             $ tokens list
+               exit 1
+               is not an admin",
         )
         .await?;
     assert_contains(&Admin::of(&node).text("status").await?, &["is missing"]);
@@ -89,12 +89,12 @@ async fn the_bootstrap_token_ends_for_good_when_an_administrator_has_a_token() -
     Admin::with_token(&node, &root)
         .script(&format!(
             r#"$ tokens list -o json
-           "id": "bootstrap"
-         $ tokens revoke {id} --yes
-           exit 1
-           nobody could administer
-         $ tokens create --user second --role admin
-         $ tokens revoke {id} --yes"#
+                 "id": "bootstrap"
+               $ tokens revoke {id} --yes
+                 exit 1
+                 nobody could administer
+               $ tokens create --user second --role admin
+               $ tokens revoke {id} --yes"#
         ))
         .await?;
     assert_invalid(&root).await?;

@@ -33,8 +33,8 @@ async fn a_change_of_group_counts_for_the_next_request_on_every_node() -> Result
     admin
         .script(
             r#"$ users show ann -o json
-           "name": "laptop", "lastUsedAt": null
-         $ pools set high-priority --groups a/b"#,
+                 "name": "laptop", "lastUsedAt": null
+               $ pools set high-priority --groups a/b"#,
         )
         .await?;
     let root = Client::with_token(&apis[0], BOOTSTRAP);
@@ -73,9 +73,9 @@ async fn a_change_of_group_counts_for_the_next_request_on_every_node() -> Result
     admin
         .script(
             "$ groups add platform ann bbo
-           check the spelling: bbo.
-         $ groups add platform ann
-           nothing was changed",
+               check the spelling: bbo.
+             $ groups add platform ann
+               nothing was changed",
         )
         .await?;
     for own in [
@@ -88,7 +88,7 @@ async fn a_change_of_group_counts_for_the_next_request_on_every_node() -> Result
     admin
         .script(
             "$ groups remove platform ann bbo
-           no longer",
+               no longer",
         )
         .await?;
     ensure!(
@@ -99,23 +99,23 @@ async fn a_change_of_group_counts_for_the_next_request_on_every_node() -> Result
     admin
         .script(
             "$ tokens create --user eve --group platform --role reader
-         $ tokens revoke bootstrap --yes
-           exit 1
-           nobody could administer
-         $ users disable bbo
-           exit 1
-         $ users disable ann
-           that ends 1 session
-         $ tokens list
-           ann laptop disabled",
+             $ tokens revoke bootstrap --yes
+               exit 1
+               nobody could administer
+             $ users disable bbo
+               exit 1
+             $ users disable ann
+               that ends 1 session
+             $ tokens list
+               ann laptop disabled",
         )
         .await?;
     assert_eq!(ann.status("GET me").await?, 401);
     admin
         .script(
             "$ users enable ann
-           1 valid token
-         $ tokens create --user ann --group hr --group staff",
+               1 valid token
+             $ tokens create --user ann --group hr --group staff",
         )
         .await?;
     let wanted = [
