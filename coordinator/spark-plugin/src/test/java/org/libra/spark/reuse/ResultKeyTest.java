@@ -75,6 +75,10 @@ class ResultKeyTest {
           EXAMPLE.matcher(FunctionRegistry.builtin().lookupFunction(name).get().getExamples());
       example.results().forEach(it -> examples.add(it.group(1)));
     }
+    if ("short".equals(System.getenv("LIBRA_TEST_TIER"))) {
+      // All examples take minutes, so CI tries a fixed tenth of them.
+      examples.removeIf(sql -> sql.hashCode() % 10 != 0);
+    }
     return examples;
   }
 
