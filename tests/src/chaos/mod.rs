@@ -161,7 +161,6 @@ fn not_begun(fault: Fault, options: &Options, why: &anyhow::Error) -> Row {
         seed: options.seed,
         wanted: options.injections,
         broken: Some(format!("not begun: {why:#}")),
-        ..Head::default()
     };
     Row::of(&head, &Evidence::default())
 }

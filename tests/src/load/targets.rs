@@ -47,12 +47,6 @@ impl Targets {
         let apis = self.apis.read().unwrap_or_else(PoisonError::into_inner);
         apis[turn % apis.len()].clone()
     }
-
-    /// All of them.
-    pub(crate) fn each(&self) -> Vec<Api> {
-        let apis = self.apis.read().unwrap_or_else(PoisonError::into_inner);
-        apis.clone()
-    }
 }
 
 #[cfg(test)]

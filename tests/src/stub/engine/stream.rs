@@ -32,11 +32,6 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    #[cfg(test)]
-    pub(super) fn is_cut(&self) -> bool {
-        self.cut.is_some()
-    }
-
     /// Collects responses that can be sent now, until they exceed [`READY_BYTES`] or the stream
     /// exceeds `most` bytes.
     fn gather(
