@@ -72,7 +72,6 @@ mod tests {
         let client = targets.beginning_at(5);
         targets.replace(&[api(7)]);
         targets.replace(&[]);
-        assert!(client.next().base().ends_with('7'));
-        assert_eq!(client.each().len(), 1);
+        assert!((0..2).all(|_| client.next().base().ends_with('7')));
     }
 }
