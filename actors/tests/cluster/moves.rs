@@ -1,7 +1,10 @@
 //! Tests of a session that moves to this node, or away from it.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use libra_actors::spark::ServerAddress;
 use libra_actors::supervisor::Node;
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{OpenSession, SessionState, StatementState};
@@ -49,6 +52,36 @@ async fn what_runs_in_a_session_that_comes_is_reattached_and_never_sent() {
     let sent = Call::Execute(operation(2), "SELECT 2".to_owned());
     assert_eq!(fixture.spark.executions(), [sent]);
     assert_eq!(fixture.spark.reattaches(), 1);
+}
+
+/// The statement was left behind on a drained server, whose address the new owner finds only at the second attempt.
+#[tokio::test]
+async fn a_new_owner_that_cannot_attach_at_once_does_not_send_the_statement_again() {
+    let fixture = Fixture::with_session(2).await;
+    fixture.registry.run(1);
+    fixture.spark.know(1);
+    fixture.registry.change(|view| {
+        let incarnation = view.session.incarnation.clone();
+        change_statement(view, |statement| {
+            statement.server = String::from("drained");
+            statement.left_behind_in = incarnation.map(Box::new);
+        });
+    });
+    let address = Arc::new(ServerAddress::parse(&fixture.spark.remote()).unwrap());
+    let has_tried = Arc::new(AtomicBool::new(false));
+    let mut options = options(&fixture.registry, None);
+    let tried = Arc::clone(&has_tried);
+    options.find_server = Arc::new(move |name| {
+        let is_known = name != "drained" || tried.swap(true, Ordering::SeqCst);
+        Ok(is_known.then(|| Arc::clone(&address)))
+    });
+    let _node = Node::start(options).await.unwrap();
+    fixture.registry.move_to(1);
+    until("the first attempt", || has_tried.load(Ordering::SeqCst)).await;
+    // Any change of the session makes its actor try again.
+    fixture.registry.change(|_| {});
+    fixture.until_attached(1).await;
+    assert_eq!(fixture.spark.executions(), []);
 }
 
 #[tokio::test]
