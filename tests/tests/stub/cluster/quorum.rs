@@ -2,7 +2,9 @@
 //! The simulation checks how soon it refuses.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Api, Reply, until};
+use libra_tests::harness::{Api, Reply, until, until_some};
+use libra_tests::stub::conformance::probe::{Probe, new_id};
+use tonic::Code;
 
 use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
 
@@ -87,4 +89,39 @@ async fn without_quorum_a_node_refuses_and_with_quorum_it_serves_again() -> Resu
     assert_succeeded(&api.run("default", &sql("rows=5"), TIME_LIMIT).await?);
     cluster.restart(leader).await?;
     cluster.until_registries_equal().await
+}
+
+/// A query of Spark Connect goes to Spark before its commit. The client's retry has the same id, and needs that run.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_query_whose_commit_finds_no_quorum_keeps_running_for_the_retry() -> Result<()> {
+    let stub = stub().await?;
+    // A query goes ahead only if there is a spare slot for each node.
+    let cluster = three_nodes(&stub).set("libra.scheduler.slots", 10);
+    let mut cluster = cluster.start().await?;
+    let leader = cluster.leader().await?;
+    let survivor = cluster.others(leader)[0];
+    let port = cluster.node(survivor)?.connect();
+    let client = Probe::at(&format!("http://127.0.0.1:{port}")).await?;
+    let opened = client.run("SELECT 1").await?;
+    ensure!(opened.is_complete(), "{opened:?}");
+    for node in cluster.others(survivor) {
+        cluster.kill9(node)?;
+    }
+
+    let (operation, query) = (new_id(), sql("delay_ms=600000").code);
+    let refused = client.execute(&operation, &query).await.rest().await;
+    let code = refused.failure.as_ref().map(|it| it.code);
+    ensure!(code == Some(Code::Unavailable), "{refused:?}");
+    let runs = stub.executions_of(&operation).await?;
+    ensure!(runs.len() == 1, "the query did not go ahead: {refused:?}");
+
+    cluster.restart(leader).await?;
+    let _attached = until_some("the retry to get a response", TIME_LIMIT, || async {
+        let mut retry = client.execute(&operation, &query).await;
+        Ok(retry.next().await.is_some().then_some(retry))
+    })
+    .await?;
+    let runs = stub.executions_of(&operation).await?;
+    ensure!(runs.len() == 1 && runs[0].outcome.is_none(), "{runs:?}");
+    Ok(())
 }
