@@ -617,7 +617,7 @@ def two_overwrites_of_a_new_partition_leave_the_rows_of_one(it):
     assert ids(it.ana, it.table) in ([2], [7])
 
 
-@case("with_the_plug_in")
+@case("with_the_plug_in", "short")
 def hives_writer_waits_for_another_append_to_a_new_partition(it):
     """It empties the folder of a partition that the catalog does not have yet."""
     it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT) STORED AS parquet PARTITIONED BY (day INT)")
