@@ -7,7 +7,7 @@
 # With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
 # release. Packages and classes are named below org.libra.spark: `compat`, `rights.GrantsTest`. Default: all.
 # Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
-# With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples.
+# With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. RightsClockTest judges time only with `long`.
 #
 # Needs a JDK 17 or later, and Maven for the first run, which downloads JUnit.
 set -eu
