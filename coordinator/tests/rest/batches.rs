@@ -3,7 +3,7 @@
 use axum::body::Body;
 use http::{Method, Request};
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{Launch, LaunchBatch, Mode, PutSettings, RightsMode, Settings};
+use libra_proto::registry::{Launch, LaunchBatch, Mode, RightsMode, Settings};
 use libra_proto::types::PLUGIN_PROTOCOL;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -81,8 +81,7 @@ async fn start_batch(node: &TestNode) -> String {
 #[tokio::test]
 async fn a_driver_with_another_protocol_version_fails_its_batch() {
     let node = TestNode::shared().await;
-    node.client.put("/api/v1/files/job.py", "print(1)").await;
-    let id = submit(&node, json!({"file": "libra:job.py"})).await;
+    let id = submit(&node, json!({ "file": "/a.py" })).await;
     launch(&node, &id, 1).await;
     let starting = json!({ "driver": "a", "phase": "starting", "protocol": 99 });
     assert_eq!(report(&node, &id, SECRET, starting).await["wanted"], false);
@@ -120,13 +119,8 @@ async fn a_program_runs_once_though_two_drivers_start() {
     assert_eq!(report(&node, &id, "guess", guess).await["wanted"], false);
 
     let (first, second) = tokio::join!(admit(&node, &id, "a"), admit(&node, &id, "b"));
-    let wanted = [&first, &second].map(|it| it["wanted"] == true);
-    assert_eq!(
-        wanted.iter().filter(|it| **it).count(),
-        1,
-        "{first} {second}"
-    );
-    let (driver, admitted) = if wanted[0] {
+    assert_ne!(first["wanted"], second["wanted"]);
+    let (driver, admitted) = if first["wanted"] == true {
         ("a", first)
     } else {
         ("b", second)
@@ -177,19 +171,13 @@ async fn a_program_runs_once_though_two_drivers_start() {
                 "spillBytes": 4, "tasks": 5, "failedTasks": 0},
         })
     };
-    let incomplete = report(&node, &id, SECRET, ended(&[])).await;
-    assert_eq!(
-        incomplete["wanted"], true,
-        "node 1 does not have the log yet"
-    );
-    assert_eq!(
-        report(&node, &id, SECRET, ended(&[1])).await["wanted"],
-        false
-    );
-    assert_eq!(
-        report(&node, &id, SECRET, ended(&[1])).await["wanted"],
-        false
-    );
+    // The driver stays until node 1 has its log. It may repeat its last report.
+    for (copies, is_wanted) in [(&[][..], true), (&[1], false), (&[1], false)] {
+        assert_eq!(
+            report(&node, &id, SECRET, ended(copies)).await["wanted"],
+            is_wanted
+        );
+    }
     let shown = get(&node, &id).await;
     shown.assert_has(json!({ "state": "succeeded", "exitCode": 0 }));
     assert_eq!(
@@ -295,12 +283,10 @@ async fn a_repeated_request_gets_the_same_batch() {
     assert_eq!(cancelled.json["state"], "cancelled");
     node.retire_batches().await;
     let again = send(body).await;
-    assert_eq!(
-        (again.json["batchId"].as_str(), again.status.as_u16()),
-        (Some(id), 201)
-    );
+    again
+        .assert_status(201)
+        .assert_has(json!({ "batchId": id, "state": "cancelled" }));
     assert_eq!(again.header("idempotent-replayed"), "true");
-    assert_eq!(again.json["state"], "cancelled");
 }
 
 #[tokio::test]
@@ -337,21 +323,15 @@ async fn a_cancel_reaches_the_driver_and_a_failure_says_why() {
     assert!(
         message.ends_with("exit code 1:\nTraceback (most recent call last):\nValueError: no rows")
     );
-    let list = node
-        .client
-        .get(&format!("{BATCHES}?state=failed"))
-        .await
-        .json;
-    assert_eq!(list["batches"].as_array().unwrap().len(), 1, "{list}");
-    let page = node.client.get(&format!("{BATCHES}?limit=1")).await.json;
-    assert_eq!(
-        (&page["batches"][0]["batchId"], &page["next"]),
-        (&json!(ids[1]), &json!(ids[1]))
-    );
-    let next = format!("{BATCHES}?limit=1&after={}", ids[1]);
-    let rest = node.client.get(&next).await.json;
-    assert_eq!(rest["batches"][0]["batchId"], json!(ids[0]));
-    assert_eq!(rest["next"], Value::Null);
+    for (query, listed, next) in [
+        ("state=failed", "batch-2", None),
+        ("limit=1", "batch-2", Some("batch-2")),
+        ("limit=1&after=batch-2", "batch-1", None),
+    ] {
+        let page = node.client.get(&format!("{BATCHES}?{query}")).await;
+        assert_eq!(page.each("batches", "batchId"), json!([listed]), "{query}");
+        assert_eq!(page.json["next"].as_str(), next, "{query}");
+    }
 }
 
 #[tokio::test]
@@ -464,16 +444,6 @@ async fn grant_code_to_bob(admin: &Client) {
     admin.post("/api/v1/rights", grant).await.assert_status(201);
 }
 
-/// Changes the settings of a new node.
-async fn put_settings(node: &TestNode, settings: Settings) {
-    node.propose(Kind::PutSettings(PutSettings {
-        settings: Some(settings),
-        expected_version: 1,
-        chosen: None,
-    }))
-    .await;
-}
-
 #[tokio::test]
 async fn only_who_may_run_code_can_submit_programs() {
     let node = TestNode::with_users().await;
@@ -486,7 +456,7 @@ async fn only_who_may_run_code_can_submit_programs() {
         rights: RightsMode::On.into(),
         ..settings(Mode::Shared)
     };
-    put_settings(&node, on).await;
+    node.put_settings(on, 1).await;
     assert_runs_no_programs(&bob, "libra admin rights grant CODE --to bob").await;
     node.client.post(BATCHES, PROGRAM).await.assert_status(201);
 
@@ -518,7 +488,7 @@ async fn an_upload_is_refused_as_soon_as_it_exceeds_the_limit() {
         uploaded_bytes: 100,
         ..settings(Mode::Shared)
     };
-    put_settings(&node, small).await;
+    node.put_settings(small, 1).await;
     let put = async |name: &str, length: usize| {
         let path = format!("/api/v1/files/{name}");
         node.client.put(&path, &name.repeat(length)).await
@@ -528,9 +498,7 @@ async fn an_upload_is_refused_as_soon_as_it_exceeds_the_limit() {
     put("b", 60)
         .await
         .assert_problem(429, "too-many-file-bytes");
-    let of_unknown_length = Request::builder()
-        .method(Method::PUT)
-        .uri("/api/v1/files/b")
+    let of_unknown_length = Request::put("/api/v1/files/b")
         .body(Body::from("b".repeat(60)))
         .unwrap();
     node.client

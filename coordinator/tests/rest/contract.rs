@@ -38,12 +38,7 @@ async fn routes_support_allow_head_and_options() {
         assert_eq!(options.status, 204, "{path}");
         assert!(options.bytes.is_empty());
         assert_eq!(sorted(options.header("allow")), sorted(allow), "{path}");
-        let other = if allow.contains("PATCH") {
-            Method::POST
-        } else {
-            Method::PATCH
-        };
-        let wrong = client.send(request(other, path, &[], "")).await;
+        let wrong = client.send(request(Method::TRACE, path, &[], "")).await;
         wrong.assert_problem(405, "method-not-allowed");
         assert_eq!(sorted(wrong.header("allow")), sorted(allow), "{path}");
     }

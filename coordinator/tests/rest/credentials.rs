@@ -61,11 +61,7 @@ impl Change {
     }
 }
 
-async fn me(client: &Client, authorization: &[u8]) -> Answer {
-    me_with(client, authorization, None).await
-}
-
-async fn me_with(client: &Client, authorization: &[u8], other: Option<(&str, &str)>) -> Answer {
+async fn me(client: &Client, authorization: &[u8], other: Option<(&str, &str)>) -> Answer {
     let value = HeaderValue::from_bytes(authorization).unwrap();
     let mut request = Request::get("/api/v1/me").header(AUTHORIZATION, value);
     if let Some((name, value)) = other {
@@ -116,7 +112,7 @@ async fn the_bootstrap_token_counts_only_after_its_commit() {
     config.node.listen.insert(Port::Http, http);
     config.security.bootstrap_token = Some(Secret::new("chosen"));
     let node = TestNode::with(config).await;
-    me(&node.client, b"Bearer chosen")
+    me(&node.client, b"Bearer chosen", None)
         .await
         .assert_problem(503, "no-leader");
 
@@ -132,7 +128,7 @@ async fn the_bootstrap_token_counts_only_after_its_commit() {
         first_admin: true,
     };
     // A request that comes before the commit waits for it.
-    let mut early = Box::pin(me(&node.client, b"Bearer chosen"));
+    let mut early = Box::pin(me(&node.client, b"Bearer chosen", None));
     let waited = tokio::time::timeout(Duration::from_millis(100), &mut early).await;
     assert!(waited.is_err(), "the request has not waited");
     node.propose(Kind::PutToken(put)).await;
@@ -279,7 +275,7 @@ async fn a_changed_credential_lets_nobody_in() {
         .map(|(_, it)| format!("Bearer {it}"))
         .collect();
     for ((user, _), credential) in tokens.iter().zip(&credentials) {
-        let answer = me(&node.client, credential.as_bytes()).await;
+        let answer = me(&node.client, credential.as_bytes(), None).await;
         if ["revoked", "stranger"].contains(user) {
             answer.assert_problem(401, "unauthenticated");
         } else {
@@ -303,7 +299,7 @@ async fn a_changed_credential_lets_nobody_in() {
             change.apply(&mut credential, &credentials);
         }
         let other = other.as_ref().map(|(name, value)| (*name, value.as_str()));
-        let asked = me_with(&node.client, &credential, other);
+        let asked = me(&node.client, &credential, other);
         let answer = block_in_place(|| Handle::current().block_on(asked));
         if answer.status == StatusCode::UNAUTHORIZED {
             return Ok(());

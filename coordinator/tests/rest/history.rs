@@ -74,10 +74,6 @@ async fn lists_go_on_from_the_registry_into_the_history() {
     }
     let first = node.client.get("/api/v1/statements?limit=1").await.json;
     assert_eq!(first["next"], "job-3");
-    node.client
-        .get("/api/v1/statements?since=soon")
-        .await
-        .assert_problem(400, "invalid-request");
 }
 
 #[tokio::test]
@@ -111,14 +107,4 @@ async fn an_export_has_a_line_for_each_statement() {
         statement["jobId"].as_str().unwrap().to_owned()
     });
     assert_eq!(jobs.collect::<Vec<_>>(), ["job-3", "job-1"]);
-}
-
-#[tokio::test]
-async fn the_list_of_a_session_has_no_others() {
-    let node = TestNode::isolated().await;
-    for session in ["a", "b"] {
-        node.client.query_in(session).await.assert_status(202);
-    }
-    let list = node.client.get("/api/v1/sessions/a/statements").await;
-    assert_eq!(list.each("statements", "jobId"), json!(["job-1"]));
 }

@@ -72,11 +72,8 @@ async fn a_statement_as_long_as_allowed_is_accepted_however_its_body_is_escaped(
 #[tokio::test]
 async fn a_body_without_a_content_type_is_taken_if_it_is_json() {
     let node = TestNode::shared().await;
-    for headers in [&[][..], &[("user-agent", "curl/8")]] {
-        let body = r#"{"code":"SELECT 1"}"#;
-        let untyped = request(Method::POST, SUBMIT, headers, body);
-        node.client.send(untyped).await.assert_status(202);
-    }
+    let untyped = request(Method::POST, SUBMIT, &[], r#"{"code":"SELECT 1"}"#);
+    node.client.send(untyped).await.assert_status(202);
     let wrong = request(Method::POST, SUBMIT, &[], r#"{"cod":"SELECT 1"}"#);
     node.client
         .send(wrong)
@@ -157,19 +154,15 @@ async fn a_request_has_a_deadline() {
 async fn a_draining_node_takes_nothing_new_and_wakes_who_waits() {
     let node = TestNode::shared().await;
     node.client.submit("SELECT 1").await;
-    let client = node.client.clone();
-    let waiting = tokio::spawn(async move {
-        let begin = Instant::now();
-        let answer = client.get("/api/v1/statements/job-1?wait=30").await;
-        (answer.status, begin.elapsed())
+    let begin = Instant::now();
+    let (woken, ()) = tokio::join!(node.client.get("/api/v1/statements/job-1?wait=30"), async {
+        node.client
+            .get("/actuator/health/readiness")
+            .await
+            .assert_status(200);
+        node.service.drain();
     });
-    node.client
-        .get("/actuator/health/readiness")
-        .await
-        .assert_status(200);
-    node.service.drain();
-    let (status, elapsed) = waiting.await.unwrap();
-    assert!(status == 200 && elapsed < Duration::from_secs(20));
+    assert!(woken.status == 200 && begin.elapsed() < Duration::from_secs(20));
     node.client
         .post(SUBMIT, r#"{"code":"a"}"#)
         .await

@@ -12,14 +12,15 @@ use libra_config::{Authentication, Config};
 use libra_coordinator::port_services;
 use libra_proto::registry::{
     Applied, Command, CreateSession, Finish, Incarnation, Mode, NodeRecord, OpenSession,
-    PoolRecord, PutSettings, RegisterNode, ResetSession, ResultManifest, Retire, RightsMode,
-    SchedulingMode, SeedPools, SessionClosed, Settings, StatementError, StatementRecord,
+    PoolRecord, PutSettings, RegisterNode, ResetSession, Retire, RightsMode, SchedulingMode,
+    SeedPools, SessionClosed, SessionRecord, Settings, StatementError, StatementRecord,
     StatementState, applied, command::Kind,
 };
 use libra_proto::spark::{DataType, data_type};
 use libra_proto::types::{BatchId, Epoch, JobId, NodeId};
 use libra_raft::registry::FEATURE_LEVEL;
 use libra_rest::HttpOptions;
+use libra_service::clock::now_ms;
 use libra_service::{
     BackgroundService, Caller, ErrorCode, NewToken, RaftRegistry, ServerDirectory, ServiceOptions,
 };
@@ -178,12 +179,7 @@ impl TestNode {
         };
         self.propose(Kind::RegisterNode(RegisterNode { node: Some(node) }))
             .await;
-        let put = PutSettings {
-            settings: Some(settings(mode)),
-            expected_version: 0,
-            chosen: None,
-        };
-        self.propose(Kind::PutSettings(put)).await;
+        self.put_settings(settings(mode), 0).await;
         let pool = |name: &str, weight| PoolRecord {
             name: name.to_owned(),
             weight,
@@ -195,7 +191,16 @@ impl TestNode {
         self.propose(Kind::SeedPools(SeedPools { pools })).await;
     }
 
-    pub(crate) async fn propose(&self, kind: Kind) -> applied::Result {
+    pub(crate) async fn put_settings(&self, settings: Settings, expected_version: u64) {
+        let put = PutSettings {
+            settings: Some(settings),
+            expected_version,
+            chosen: None,
+        };
+        self.propose(Kind::PutSettings(put)).await;
+    }
+
+    pub(crate) async fn propose(&self, kind: Kind) {
         let command = Command {
             proposed_at_ms: now_ms(),
             proposer_node: 1,
@@ -203,9 +208,8 @@ impl TestNode {
             ..Command::default()
         };
         let Applied { result } = self.raft.handle().propose(command).await.unwrap();
-        match result.unwrap() {
-            applied::Result::Rejected(rejection) => panic!("refused: {rejection:?}"),
-            result => result,
+        if let applied::Result::Rejected(rejection) = result.unwrap() {
+            panic!("refused: {rejection:?}");
         }
     }
 
@@ -226,10 +230,9 @@ impl TestNode {
     ) -> Client {
         let new = NewToken {
             user: user.to_owned(),
-            name: String::new(),
-            groups: Vec::new(),
             role: role.to_owned(),
             lifetime,
+            ..NewToken::default()
         };
         let created = self.service.users.create_token(&operator(), new).await;
         self.client.with_token(created.unwrap().0)
@@ -263,6 +266,11 @@ impl TestNode {
         self.propose(Kind::CreateSession(create)).await;
     }
 
+    pub(crate) fn session(&self, id: &str) -> SessionRecord {
+        self.service
+            .view(|it| it.session(&id.parse().unwrap()).unwrap().clone())
+    }
+
     /// Opens the session, as its actor does once Spark has answered.
     pub(crate) async fn open_session(&self, id: &str) {
         let shown = self.client.session(id).await;
@@ -277,7 +285,7 @@ impl TestNode {
             spark_ui_url: "http://spark.example:4040".to_owned(),
             ..Incarnation::default()
         };
-        let epoch = shown.json["epoch"].as_u64().unwrap();
+        let epoch = self.session(id).epoch;
         let open = OpenSession {
             session_id: id.to_owned(),
             epoch,
@@ -291,7 +299,7 @@ impl TestNode {
         let shown = self.client.session(id).await;
         let reset = ResetSession {
             session_id: id.to_owned(),
-            epoch: shown.json["epoch"].as_u64().unwrap(),
+            epoch: self.session(id).epoch,
             old_spark_session_id: shown.json["sparkSessionId"].as_str().unwrap().to_owned(),
             new_spark_session_id: "spark-anew".to_owned(),
             reason: "the server restarted".to_owned(),
@@ -302,50 +310,27 @@ impl TestNode {
     }
 
     pub(crate) async fn finish_closing(&self, id: &str) {
-        let shown = self.client.session(id).await;
-        let epoch = shown.json["epoch"].as_u64().unwrap();
         self.propose(Kind::SessionClosed(SessionClosed {
             session_id: id.to_owned(),
-            epoch,
+            epoch: self.session(id).epoch,
         }))
         .await;
     }
 
-    async fn end(&self, finish: Finish) {
-        let epoch = self.epoch_of(finish.job).await;
-        self.propose(Kind::Finish(Finish { epoch, ..finish })).await;
-    }
-
-    async fn epoch_of(&self, job: u64) -> u64 {
-        let statement = self
-            .client
-            .get(&format!("/api/v1/statements/job-{job}?rows=0"))
-            .await;
-        let session = statement.json["sessionId"].as_str().unwrap();
-        let session = self.client.session(session).await;
-        session.json["epoch"].as_u64().unwrap()
-    }
-
-    /// Ends a running statement with a result. Its columns are `id` and `name`.
-    pub(crate) async fn succeed_with(&self, job: u64, batches: &[(&[i64], &[Option<&str>])]) {
-        let manifest = self.store(job, batches).await;
-        self.end(Finish {
+    /// Ends a running statement of the session `default`.
+    pub(crate) async fn end(&self, job: u64, state: StatementState, outcome: Finish) {
+        let finish = Finish {
             job,
-            state: StatementState::Succeeded.into(),
-            result: Some(manifest),
-            ..Finish::default()
-        })
-        .await;
+            epoch: self.session("default").epoch,
+            state: state.into(),
+            ..outcome
+        };
+        self.propose(Kind::Finish(finish)).await;
     }
 
     pub(crate) async fn succeed_without_rows(&self, job: u64) {
-        let state = StatementState::Succeeded.into();
-        self.end(Finish {
-            job,
-            state,
-            ..Finish::default()
-        })
-        .await;
+        self.end(job, StatementState::Succeeded, Finish::default())
+            .await;
     }
 
     pub(crate) async fn fail(&self, job: u64) {
@@ -355,29 +340,17 @@ impl TestNode {
             message: "the table is not there".to_owned(),
             ..StatementError::default()
         };
-        let state = StatementState::Failed.into();
-        self.end(Finish {
-            job,
-            state,
+        let outcome = Finish {
             error: Some(error),
             written: libra_proto::registry::Written::No.into(),
             ..Finish::default()
-        })
-        .await;
+        };
+        self.end(job, StatementState::Failed, outcome).await;
     }
 
-    pub(crate) async fn end_cancelled(&self, job: u64) {
-        let state = StatementState::Cancelled.into();
-        self.end(Finish {
-            job,
-            state,
-            ..Finish::default()
-        })
-        .await;
-    }
-
-    async fn store(&self, job: u64, batches: &[(&[i64], &[Option<&str>])]) -> ResultManifest {
-        let epoch = Epoch(self.epoch_of(job).await);
+    /// Ends a running statement with a result. Its columns are `id` and `name`.
+    pub(crate) async fn succeed_with(&self, job: u64, batches: &[(&[i64], &[Option<&str>])]) {
+        let epoch = Epoch(self.session("default").epoch);
         let mut writer = self.results.writer(JobId(job), epoch).await.unwrap();
         let schema = schema().encode_to_vec();
         writer
@@ -396,7 +369,11 @@ impl TestNode {
             row += rows;
         }
         writer.append("r-end", ResultPart::Complete).await.unwrap();
-        writer.seal().await.unwrap()
+        let outcome = Finish {
+            result: Some(writer.seal().await.unwrap()),
+            ..Finish::default()
+        };
+        self.end(job, StatementState::Succeeded, outcome).await;
     }
 
     /// Writes an ended statement into the history, independently of the registry.
@@ -405,6 +382,7 @@ impl TestNode {
             job,
             session_id: "default".to_owned(),
             state: StatementState::Succeeded.into(),
+            started_at_ms: 1_000,
             completed_at_ms,
             ..StatementRecord::default()
         };
@@ -413,15 +391,7 @@ impl TestNode {
 
     /// Writes a statement that ran for some seconds into the history, with its profile.
     pub(crate) async fn write_profile(&self, job: u64, profile: Value) {
-        let statement = StatementRecord {
-            job,
-            session_id: "default".to_owned(),
-            state: StatementState::Succeeded.into(),
-            started_at_ms: 1_000,
-            completed_at_ms: 9_000,
-            ..StatementRecord::default()
-        };
-        self.history.write(vec![Arc::new(statement)]).await.unwrap();
+        self.write_history(job, 9_000).await;
         let profile = serde_json::from_value(profile).unwrap();
         let written = self.history.put_profile(JobId(job), &profile).await;
         written.unwrap();
@@ -499,9 +469,4 @@ fn arrow_batch(ids: &[i64], names: &[Option<&str>]) -> Bytes {
     writer.write(&batch).unwrap();
     writer.finish().unwrap();
     writer.into_inner().unwrap().into()
-}
-
-fn now_ms() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.unwrap().as_millis().try_into().unwrap()
 }

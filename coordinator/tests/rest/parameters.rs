@@ -55,8 +55,8 @@ async fn a_parameter_that_spark_cannot_take_is_named() {
     let body =
         json!({ "code": "SELECT :a", "parameters": { "a": { "type": "DATE", "value": "soon" } } });
     let refused = node.client.post(SUBMIT, &body.to_string()).await;
-    refused.assert_problem(400, "invalid-request");
-    let error = &refused.json["errors"][0];
-    assert_eq!(error["field"], "parameters.a.value");
-    assert_eq!(error["value"], "soon");
+    assert_eq!(
+        refused.assert_invalid("parameters.a.value")["value"],
+        "soon"
+    );
 }

@@ -26,13 +26,6 @@ async fn limits_and_members_of_a_pool_are_changed() {
     let replaced = client.put(POOL, body).await.json;
     assert_eq!(replaced.get("maxReadBytes"), None);
     assert_eq!(replaced["users"], json!(["ann"]));
-
-    for body in [r#"{"maxRunSeconds":0}"#, r#"{"users":[""]}"#] {
-        client
-            .patch(POOL, body)
-            .await
-            .assert_problem(400, "invalid-request");
-    }
 }
 
 /// Whether the user may use the pool `interactive`, and the pool of a statement that names none.

@@ -64,10 +64,9 @@ async fn launch(node: &TestNode) -> ServerRecord {
 
 /// Makes the server ready, and puts the parked session `ann` on it.
 async fn place_ann(node: &TestNode, server: ServerRecord) {
-    let session = node.client.session("ann").await.json;
     let placement = PlaceSession {
         session_id: "ann".to_owned(),
-        epoch: session["epoch"].as_u64().unwrap(),
+        epoch: node.session("ann").epoch,
         server: server.id.clone(),
     };
     let driver = Some(Driver {
@@ -94,7 +93,7 @@ async fn open_ann(node: &TestNode, remembers_operations: bool) -> String {
     let spark_session_id = session["sparkSessionId"].as_str().unwrap().to_owned();
     node.propose(Kind::OpenSession(OpenSession {
         session_id: "ann".to_owned(),
-        epoch: session["epoch"].as_u64().unwrap(),
+        epoch: node.session("ann").epoch,
         incarnation: Some(Incarnation {
             spark_session_id: spark_session_id.clone(),
             server_side_session_id: "server".to_owned(),

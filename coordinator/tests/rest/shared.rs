@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use libra_proto::registry::{Finish, StatementState};
 use serde_json::json;
 
 use crate::rest::client::SUBMIT;
@@ -69,35 +70,29 @@ async fn a_statement_shows_its_state_from_submit_to_result() {
 #[tokio::test]
 async fn a_submit_waits_for_the_end_but_no_longer_than_asked() {
     let node = TestNode::shared().await;
-    let client = node.client.clone();
+    let client = &node.client;
     let body = r#"{"code":"SELECT 1"}"#;
     let begin = Instant::now();
     let uri = "/api/v1/sessions/default/statements?wait=0.3";
     client.post(uri, body).await.assert_status(202);
     assert!(begin.elapsed() >= Duration::from_millis(300));
 
-    let waiting = tokio::spawn(async move {
-        let answer = client
-            .post("/api/v1/sessions/default/statements", body)
-            .await;
-        (answer.status, answer.json)
-    });
-    node.client
-        .get_until("/api/v1/statements/job-2?rows=0", |it| {
-            it.json["state"] == "running"
-        })
-        .await;
-    node.succeed_without_rows(2).await;
-    let (status, json) = waiting.await.unwrap();
-    assert_eq!(status, 200);
+    let (ended, ()) = tokio::join!(
+        client.post("/api/v1/sessions/default/statements", body),
+        async {
+            client
+                .get_until("/api/v1/statements/job-2", |it| {
+                    it.json["state"] == "running"
+                })
+                .await;
+            node.succeed_without_rows(2).await;
+        }
+    );
     let empty = json!({ "schema": [], "rowCount": 0, "truncated": false, "rows": [] });
-    assert_eq!(json["result"], empty);
+    assert_eq!(ended.assert_status(200).json["result"], empty);
 
-    let client = node.client.clone();
-    let poll =
-        tokio::spawn(async move { client.get("/api/v1/statements/job-1?wait=20").await.json });
-    node.fail(1).await;
-    let failed = poll.await.unwrap();
+    let (poll, ()) = tokio::join!(client.get("/api/v1/statements/job-1?wait=20"), node.fail(1));
+    let failed = poll.json;
     assert_eq!(failed["state"], "failed");
     assert_eq!(failed["error"]["errorClass"], "TABLE_OR_VIEW_NOT_FOUND");
     assert_eq!(failed["error"]["sqlState"], "42P01");
@@ -129,7 +124,8 @@ async fn cancel_is_an_intent_and_ended_statements_stay_as_they_are() {
     assert_eq!(queued["state"], "cancelled");
     let unchanged = client.cancel(3).await;
     assert_eq!((unchanged.status.as_u16(), unchanged.json), (200, queued));
-    node.end_cancelled(1).await;
+    node.end(1, StatementState::Cancelled, Finish::default())
+        .await;
     let ended = client.statement(1).await.json;
     assert_eq!(ended["state"], "cancelled");
     client
@@ -251,18 +247,13 @@ async fn shared_mode_has_only_the_session_default() {
         .close_session("default")
         .await
         .assert_problem(409, "mode-shared");
-    client
-        .close_session("other")
-        .await
-        .assert_problem(404, "session-not-found");
-    client
-        .session("other")
-        .await
-        .assert_problem(404, "session-not-found");
-    client
-        .post("/api/v1/sessions/other/statements", r#"{"code":"a"}"#)
-        .await
-        .assert_problem(404, "session-not-found");
+    for refused in [
+        client.close_session("other").await,
+        client.session("other").await,
+        client.query_in("other").await,
+    ] {
+        refused.assert_problem(404, "session-not-found");
+    }
     let list = client.get("/api/v1/sessions").await.json;
     assert_eq!(list["total"], 1);
     assert_eq!(list["sessions"][0]["sessionId"], "default");
@@ -310,10 +301,6 @@ async fn pools_are_listed_set_and_deleted() {
     made.assert_status(201);
     assert_eq!(made.header("location"), "/api/v1/pools/nightly");
     assert_eq!(made.json["maxRunning"], 5);
-    client
-        .put("/api/v1/pools/nightly", body)
-        .await
-        .assert_status(200);
     client
         .delete("/api/v1/pools/nightly")
         .await

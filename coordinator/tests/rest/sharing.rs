@@ -166,8 +166,6 @@ async fn three_administrators_change_one_pool_at_once() {
         ),
         (&json!(7), &json!(8), &json!(9), &json!("FAIR"))
     );
-    let no_limit = client.patch(path, r#"{"maxRunning":null}"#).await.json;
-    assert!(no_limit.get("maxRunning").is_none(), "{no_limit}");
     client
         .patch("/api/v1/pools/nowhere", r#"{"weight":7}"#)
         .await

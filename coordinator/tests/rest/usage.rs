@@ -61,10 +61,9 @@ async fn usage_is_summed_up_as_json_and_csv() {
         usage.assert_status(200);
         let sums = usage.json["usage"].as_array().unwrap().iter();
         let sums = sums.map(|sum| json!([sum["name"], sum["statements"], sum["coreSeconds"]]));
-        let expected = expected.iter().map(|sum| json!(sum));
         assert_eq!(
-            sums.collect::<Vec<_>>(),
-            expected.collect::<Vec<_>>(),
+            sums.collect::<serde_json::Value>(),
+            json!(expected),
             "{query}"
         );
     }
@@ -78,10 +77,6 @@ async fn usage_is_summed_up_as_json_and_csv() {
         "",
     ];
     assert_eq!(csv.text(), lines.join("\r\n"));
-    node.client
-        .get("/api/v1/usage?by=day")
-        .await
-        .assert_problem(400, "invalid-request");
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use arrow_ipc::reader::StreamReader;
 use bytes::Bytes;
 use futures::TryStreamExt;
-use libra_actors::ports::{AppendOutcome, ResultPart, ResultStorePort};
+use libra_actors::ports::{AppendOutcome, ResultStorePort};
 use libra_actors::spark::{Body, Client, ClientOptions, ServerAddress, SparkSession};
 use libra_proto::types::{Epoch, JobId, NodeId};
 use libra_storage::{Limits, LineFormat, RenderOptions, ResultReader, ResultStore, StoreOptions};
@@ -88,20 +88,13 @@ impl Bench {
             let Some(response) = next.unwrap_or_else(|error| panic!("{sql}: {error}")) else {
                 break;
             };
-            if let Some(part) = part(response.body) {
+            if let Body::Result(part) = response.body {
                 appended = writer.append(&response.response_id, part).await.unwrap();
             }
         }
         let manifest = writer.seal().await.unwrap();
         self.session.release(&operation).await.unwrap();
         self.store.reader(job, &manifest).await.unwrap()
-    }
-}
-
-fn part(body: Body) -> Option<ResultPart> {
-    match body {
-        Body::Result(part) => Some(part),
-        Body::Progress { .. } | Body::Other => None,
     }
 }
 
