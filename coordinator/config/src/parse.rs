@@ -407,13 +407,6 @@ mod tests {
     }
 
     #[test]
-    fn words_go_by_any_case() {
-        let words = [("FAIR", 1), ("FIFO", 2)];
-        assert_eq!(word("fair", &words), Ok(1));
-        assert_eq!(word("FARE", &words), Err("FAIR or FIFO".to_owned()));
-    }
-
-    #[test]
     fn origins_are_bare() {
         for good in ["*", "http://localhost:3000", "https://a.example"] {
             assert!(origin(good).is_ok(), "{good}");

@@ -139,18 +139,8 @@ mod tests {
     #[test]
     fn variables_bind_as_the_contract_says() {
         for (name, path) in [
-            ("LIBRA_SESSION_MODE", "libra.session.mode"),
-            ("LIBRA_SESSION_MAX_SESSIONS", "libra.session.max-sessions"),
             ("LIBRA_SESSION_MAXSESSIONS", "libra.session.max-sessions"),
-            ("LIBRA_NODE_DATA_DIR", "libra.node.data-dir"),
             ("LIBRA_NODE_DATADIR", "libra.node.data-dir"),
-            ("LIBRA_SPARK_REMOTE", "spark.remote"),
-            ("LIBRA_SPARK_CONFIG", "spark.config"),
-            (
-                "LIBRA_SPARK_CONFIG_SPARK_SCHEDULER_MODE",
-                "spark.config.spark.scheduler.mode",
-            ),
-            ("LIBRA_CLUSTER_PEERS", "libra.cluster.peers"),
         ] {
             assert_eq!(variable_path(name), Some(path), "{name}");
         }

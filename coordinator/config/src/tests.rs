@@ -17,6 +17,13 @@ fn load(yaml: &str, env: &[(&str, &str)], set: &[&str]) -> Result<Loaded, String
     load_from(&folder, env, set)
 }
 
+fn load_file(path: std::path::PathBuf) -> Result<Loaded, ConfigError> {
+    Config::load(LoadOptions {
+        config_path: Some(path),
+        ..LoadOptions::default()
+    })
+}
+
 fn load_from(folder: &TempDir, env: &[(&str, &str)], set: &[&str]) -> Result<Loaded, String> {
     Config::load(LoadOptions {
         config_path: None,

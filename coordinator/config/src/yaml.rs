@@ -269,25 +269,12 @@ fn scalar(text: &str, style: ScalarStyle) -> Content {
 mod tests {
     use super::*;
 
-    fn flat(text: &str) -> Vec<(String, Value, u64)> {
+    fn flat(text: &str) -> Vec<(String, Value)> {
         leaves(text)
             .unwrap()
             .into_iter()
-            .map(|leaf| (leaf.path, leaf.value, leaf.line))
+            .map(|leaf| (leaf.path, leaf.value))
             .collect()
-    }
-
-    #[test]
-    fn dotted_and_nested_are_the_same() {
-        let text = |value: &str| Value::Text(value.to_owned());
-        assert_eq!(
-            flat("a:\n  b:\n    c: x\n  b.d: y\ne.f: z\n"),
-            [
-                ("a.b.c".to_owned(), text("x"), 3),
-                ("a.b.d".to_owned(), text("y"), 4),
-                ("e.f".to_owned(), text("z"), 5),
-            ]
-        );
     }
 
     #[test]

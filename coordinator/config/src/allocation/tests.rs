@@ -141,18 +141,11 @@ fn what_spark_never_reads_is_one_warning_that_names_it() {
 }
 
 #[test]
-fn pools_are_found_wherever_spark_finds_them() {
-    let text = "<pools><group><pool name='a'/></group><pool name='default'/></pools>";
+fn pools_are_found_at_any_depth_and_with_any_name_that_rest_takes() {
+    let text = "<pools><group><pool name='my R&amp;D'/></group><pool name='default'/></pools>";
     let read = read_allocations(text).unwrap();
     let names: Vec<_> = read.pools.iter().map(|pool| pool.name.as_str()).collect();
-    assert_eq!(names, ["a", "default"]);
-}
-
-#[test]
-fn the_file_takes_the_pool_names_that_rest_takes() {
-    let text = "<allocations><pool name='my pool'/><pool name='R&amp;D'/></allocations>";
-    let pools = read_allocations(text).unwrap().pools;
-    assert_eq!((&*pools[0].name, &*pools[1].name), ("my pool", "R&D"));
+    assert_eq!(names, ["my R&D", "default"]);
 }
 
 #[test]

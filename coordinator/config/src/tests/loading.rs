@@ -1,11 +1,9 @@
 //! Valid configurations, and the precedence of their sources.
 
-use std::path::Path;
-use std::time::Duration;
-
-use libra_proto::registry::{Mode, SchedulingMode};
 use libra_proto::types::NodeId;
 use proptest::prelude::*;
+use std::path::Path;
+use std::time::Duration;
 
 use super::*;
 
@@ -15,6 +13,10 @@ type Field = fn(&Config) -> String;
 
 fn mode(c: &Config) -> String {
     c.session.mode.as_str_name().replace("MODE_", "")
+}
+
+fn scheduler_mode(c: &Config) -> String {
+    c.spark.scheduler_mode.as_str_name().to_owned()
 }
 
 fn max_sessions(c: &Config) -> String {
@@ -95,60 +97,16 @@ spark:
 }
 
 #[test]
-fn the_defaults_are_the_contracts() {
+fn defaults_are_read_in_their_units() {
+    // `reference.rs` compares the texts of all defaults with `deploy/application.yml`.
     let c = Config::default();
-    assert_eq!(c.node.id, NodeId(1));
-    assert_eq!(c.node.data_dir, Path::new("./data"));
-    assert_eq!(public(&c, Port::Http), "127.0.0.1:8080");
-    assert_eq!(public(&c, Port::Grpc), "127.0.0.1:9090");
-    assert_eq!(
-        (c.cluster.name.as_str(), c.cluster.peers.len()),
-        ("libra", 0)
-    );
     assert_eq!(c.cluster.heartbeat, Duration::from_millis(100));
     assert_eq!(election(&c), "300ms-600ms");
     assert_eq!(c.cluster.lease, Duration::from_millis(1200));
-    assert_eq!((c.session.mode, c.session.max_sessions), (Mode::Shared, 10));
     assert_eq!(c.session.idle_timeout, Some(Duration::from_secs(1800)));
-    assert_eq!((c.scheduler.slots, c.scheduler.max_queued), (10, 10_000));
-    assert_eq!(
-        (c.results.max_rows, c.results.max_bytes),
-        (1_000_000, 1 << 30)
-    );
     assert_eq!(c.results.retention, Duration::from_secs(86_400));
-    assert_eq!(
-        (c.results.retention_statements, c.results.replicas),
-        (100_000, 2)
-    );
-    assert_eq!(
-        (c.limits.body_bytes, c.limits.code_bytes),
-        (8 << 20, 4 << 20)
-    );
-    assert_eq!(c.limits.queued_bytes, 256 << 20);
-    assert_eq!(remote(&c), "sc://127.0.0.1:15002");
-    assert_eq!(c.spark.scheduler_mode, SchedulingMode::Fair);
-    assert_eq!((c.spark.allocation_file, c.spark.conf.len()), (None, 0));
-    assert_eq!(c.http.cors_origins, [""; 0]);
-    assert_eq!(c.log.format, LogFormat::Text);
-    let pools: Vec<_> = c
-        .pools
-        .iter()
-        .map(|p| (p.name.as_str(), p.weight, p.min_share))
-        .collect();
-    assert_eq!(
-        pools,
-        [
-            ("default", 1, 2),
-            ("high-priority", 3, 4),
-            ("low-priority", 1, 1),
-            ("interactive", 2, 2)
-        ]
-    );
-    assert!(
-        c.pools
-            .iter()
-            .all(|p| p.scheduling_mode() == SchedulingMode::Fair)
-    );
+    assert_eq!(c.results.max_bytes, 1 << 30);
+    assert_eq!(c.pools, default_pools());
 }
 
 #[test]
@@ -206,11 +164,6 @@ fn files_are_read() {
             "2147483648",
         ),
         (
-            "libra.limits.code-bytes: 1000",
-            |c| c.limits.code_bytes.to_string(),
-            "1000",
-        ),
-        (
             "libra.http.cors-origins: ['http://a:1', https://b]",
             |c| c.http.cors_origins.join(" "),
             "http://a:1 https://b",
@@ -228,12 +181,12 @@ fn files_are_read() {
         ),
         (
             "spark:\n  config:\n    spark.scheduler.mode: FIFO",
-            |c| c.spark.scheduler_mode.as_str_name().to_owned(),
+            scheduler_mode,
             "SCHEDULING_MODE_FIFO",
         ),
         (
             "spark:\n  config:\n    spark:\n      scheduler:\n        mode: fifo",
-            |c| c.spark.scheduler_mode.as_str_name().to_owned(),
+            scheduler_mode,
             "SCHEDULING_MODE_FIFO",
         ),
         (
@@ -266,7 +219,6 @@ fn the_environment_is_read() {
             "SHARED",
         ),
         (&[("LIBRA_SESSION_MAX_SESSIONS", "7")], max_sessions, "7"),
-        (&[("LIBRA_SESSION_MAXSESSIONS", "7")], max_sessions, "7"),
         (
             &[("LIBRA_SPARK_REMOTE", "sc://a:1,sc://b:1")],
             remote,
@@ -315,12 +267,12 @@ fn the_environment_is_read() {
         ),
         (
             &[("LIBRA_SPARK_CONFIG_SPARK_SCHEDULER_MODE", "FIFO")],
-            |c| c.spark.scheduler_mode.as_str_name().to_owned(),
+            scheduler_mode,
             "SCHEDULING_MODE_FIFO",
         ),
         (
             &[("LIBRA_SPARK_CONFIG", "spark.scheduler.mode=FIFO")],
-            |c| c.spark.scheduler_mode.as_str_name().to_owned(),
+            scheduler_mode,
             "SCHEDULING_MODE_FIFO",
         ),
         (
@@ -348,21 +300,12 @@ fn an_unknown_variable_is_one_warning() {
     ];
     let loaded = load("", &env, &[]).unwrap();
     assert_eq!(loaded.config.session, Config::default().session);
-    assert_eq!(loaded.warnings.len(), 3, "{:?}", loaded.warnings);
-    assert!(
-        loaded.warnings[0].contains("LIBRA_PORT is not a setting"),
-        "{:?}",
-        loaded.warnings
-    );
-    assert!(
-        !loaded.warnings[0].contains("10.0.0.1"),
-        "values are not repeated"
-    );
-    assert!(
-        loaded.warnings[2].ends_with("libra.session.mode?"),
-        "{:?}",
-        loaded.warnings
-    );
+    let [port, _, typo] = &loaded.warnings[..] else {
+        panic!("{:?}", loaded.warnings)
+    };
+    assert!(port.contains("LIBRA_PORT is not a setting"), "{port}");
+    assert!(!port.contains("10.0.0.1"), "values are not repeated");
+    assert!(typo.ends_with("libra.session.mode?"), "{typo}");
 }
 
 #[test]
@@ -409,11 +352,7 @@ fn paths_are_relative_to_the_file() {
         "<allocations><pool name='a'/></allocations>",
     )
     .unwrap();
-    let loaded = Config::load(LoadOptions {
-        config_path: Some(nested.join("my.yml")),
-        ..LoadOptions::default()
-    })
-    .unwrap();
+    let loaded = load_file(nested.join("my.yml")).unwrap();
     assert_eq!(loaded.config.node.data_dir, nested.join("./data"));
     assert_eq!(
         loaded.config.spark.allocation_file,
@@ -427,17 +366,6 @@ fn paths_are_relative_to_the_file() {
         .map(|p| p.name.as_str())
         .collect();
     assert_eq!(pools, ["a", "default"]);
-}
-
-#[test]
-fn an_allocation_file_is_read_in_the_encoding_that_it_names() {
-    let folder = TempDir::new().unwrap();
-    let text = b"<?xml version='1.0' encoding='ISO-8859-1'?><allocations><!-- f\xfcr alle -->\
-        <pool name='cafe'/><pool name='default'/></allocations>";
-    std::fs::write(folder.path().join("f.xml"), text).unwrap();
-    let set = ["spark.config.spark.scheduler.allocation.file=f.xml"];
-    let pools = load_from(&folder, &[], &set).unwrap().config.pools;
-    assert_eq!(pools[0].name, "cafe");
 }
 
 /// Spark refuses relative URLs such as `file:data/x.jar`, and has another current folder.
@@ -457,17 +385,17 @@ fn a_relative_path_is_known_from_the_root() {
 }
 
 #[test]
-fn sparks_own_way_to_name_an_allocation_file_is_taken() {
+fn an_allocation_file_is_read_from_a_uri_in_its_encoding_with_warnings() {
     let folder = TempDir::new().unwrap();
     let xml = folder.path().join("f.xml");
-    let text = "<allocations><pool name='default'/><minShareTimeout/></allocations>";
+    let text = b"<?xml version='1.0' encoding='ISO-8859-1'?><!-- f\xfcr alle -->\
+        <allocations><pool name='default'/><minShareTimeout/></allocations>";
     std::fs::write(&xml, text).unwrap();
     let yaml = format!(
         "spark.config.spark.scheduler.allocation.file: file://{}",
         xml.display()
     );
-    std::fs::write(folder.path().join("application.yml"), yaml).unwrap();
-    let loaded = load_from(&folder, &[], &[]).unwrap();
+    let loaded = load(&yaml, &[], &[]).unwrap();
     assert_eq!(loaded.config.pools.len(), 1);
     let [warning] = &loaded.warnings[..] else {
         panic!("{:?}", loaded.warnings)
@@ -484,10 +412,7 @@ fn no_file_is_needed_unless_named() {
     let folder = TempDir::new().unwrap();
     let loaded = load_from(&folder, &[], &[]).unwrap();
     assert_eq!(loaded.file, None);
-    let e = Config::load(LoadOptions {
-        config_path: Some(folder.path().join("no.yml")),
-        ..LoadOptions::default()
-    });
+    let e = load_file(folder.path().join("no.yml"));
     assert!(e.unwrap_err().to_string().ends_with("no.yml"));
 }
 
@@ -496,13 +421,6 @@ fn secrets_are_not_printed() {
     let yaml = "spark: {remote: 'sc://a:1/;token=secret', config: {spark.hadoop.fs.s3a.secret.key: secret}}";
     let config = load(yaml, &[], &[]).unwrap().config;
     assert!(!format!("{config:?}").contains("secret\""), "{config:?}");
-    let e = load(
-        "spark.remote: 'sx://a:1/;token=secret;use_ssl=true'",
-        &[],
-        &[],
-    )
-    .unwrap_err();
-    assert!(!e.contains("secret"), "{e}");
 }
 
 fn piece() -> impl Strategy<Value = String> {

@@ -91,11 +91,7 @@ fn the_reference_file_has_every_key_default_and_meaning() {
 
 #[test]
 fn the_reference_file_reads_as_the_defaults() {
-    let loaded = Config::load(LoadOptions {
-        config_path: Some(file()),
-        ..LoadOptions::default()
-    });
-    let mut config = loaded.unwrap().config;
+    let mut config = load_file(file()).unwrap().config;
     config.node.data_dir = Config::default().node.data_dir;
     assert_eq!(config, Config::default());
 }

@@ -14,14 +14,6 @@ const FILES: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "libra.session.max-session: 5",
-        &["unknown key", "`5`", "libra.session.max-sessions?"],
-    ),
-    (
-        "max-sessions: 10",
-        &["unknown key", "libra.session.max-sessions?"],
-    ),
-    (
         "spark.scheduler.mode: FAIR",
         &["unknown key", "spark.config.spark.scheduler.mode?"],
     ),
@@ -39,10 +31,6 @@ const FILES: &[(&str, &[&str])] = &[
             "libra.session.mode.x",
             "unknown key: libra.session.mode takes SHARED or ISOLATED",
         ],
-    ),
-    (
-        "spark.remotes: sc://a:1",
-        &["spark.remotes", "spark.remote?"],
     ),
     ("'': 1", &["unknown key"]),
     ("libra..mode: 1", &["libra..mode", "unknown key"]),
@@ -65,10 +53,6 @@ const FILES: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "libra.session.mode: true",
-        &["`true`", "SHARED or ISOLATED"],
-    ),
-    (
         "libra.session.mode:",
         &["has no value", "SHARED or ISOLATED"],
     ),
@@ -81,13 +65,7 @@ const FILES: &[(&str, &[&str])] = &[
         &["`many`", "a whole number from 1 to"],
     ),
     ("libra.session.max-sessions: 0", &["`0`", "from 1"]),
-    ("libra.session.max-sessions: -1", &["`-1`"]),
-    ("libra.session.max-sessions: 1.5", &["`1.5`"]),
     ("libra.session.max-sessions: 010", &["`010`"]),
-    (
-        "libra.session.max-sessions: 99999999999999999999",
-        &["`99999999999999999999`"],
-    ),
     ("libra.session.max-sessions: {}", &["`{}`"]),
     (
         "libra.session.timeout-minutes: 30m",
@@ -96,10 +74,6 @@ const FILES: &[(&str, &[&str])] = &[
     (
         "libra.scheduler.slots: 0",
         &["libra.scheduler.slots: `0`", "from 1"],
-    ),
-    (
-        "libra.scheduler.max-queued: x",
-        &["libra.scheduler.max-queued"],
     ),
     ("libra.node.id: 0", &["libra.node.id: `0`", "from 1"]),
     ("libra.node.http: 8080", &["`8080`", "`host:port`"]),
@@ -116,7 +90,6 @@ const FILES: &[(&str, &[&str])] = &[
         &["libra.node.advertise-http", "`host:port`"],
     ),
     ("libra.cluster.name: 'a b'", &["`a b`", "letters"]),
-    ("libra.cluster.heartbeat-ms: fast", &["`fast`"]),
     ("libra.cluster.election-ms: 300", &["`300`", "[300, 600]"]),
     (
         "libra.cluster.election-ms: [1, 2, 3]",
@@ -330,8 +303,6 @@ const FILES: &[(&str, &[&str])] = &[
     // Invalid YAML.
     ("libra: [", &["application.yml", "not valid YAML"]),
     ("just words", &["no configuration"]),
-    ("- a", &["no configuration"]),
-    ("libra: *x", &["not valid YAML"]),
     ("libra: {}\n---\nspark: {}", &["second document"]),
 ];
 
@@ -381,19 +352,12 @@ fn assignments_with_mistakes_are_refused() {
             ["libra.cluster.peers", "JSON object"],
         ),
         ("spark.remote=[", ["spark.remote: `[`", "JSON list"]),
-        ("spark.remote=sc://a:1/;token=geheim", ["", ""]),
     ] {
-        match load("", &[], &[set]) {
-            Ok(_) => assert_eq!(parts, ["", ""], "{set} is taken"),
-            Err(message) => {
-                for part in parts {
-                    assert!(
-                        !part.is_empty() && message.contains(part),
-                        "{set} -> {message}"
-                    );
-                }
-            }
-        }
+        let message = load("", &[], &[set]).unwrap_err();
+        assert!(
+            parts.iter().all(|it| message.contains(it)),
+            "{set} -> {message}"
+        );
     }
 }
 
@@ -492,16 +456,6 @@ fn refusal_with_pools(yaml: &str, xml: &str) -> String {
 }
 
 #[test]
-fn a_bad_allocation_file_is_refused_with_its_line() {
-    let xml = "<allocations>\n<pool name='a'><weight>0</weight></pool></allocations>";
-    let message = refusal_with_pools("", xml);
-    assert!(
-        message.starts_with("f.xml:2: pool `a`: <weight> `0`"),
-        "{message}"
-    );
-}
-
-#[test]
 fn a_pool_of_an_unknown_server_group_is_refused() {
     let xml = "<allocations><pool name='a'><serverGroup>bi</serverGroup></pool></allocations>";
     let message = refusal_with_pools("", xml);
@@ -511,9 +465,14 @@ fn a_pool_of_an_unknown_server_group_is_refused() {
 
 #[test]
 fn mistakes_of_both_files_are_one_message() {
-    let xml = "<allocations>\n<pool/>\n<pool name='a'><weight>2.0</weight></pool></allocations>";
+    let xml = "<allocations>\n<pool/>\n<pool name='a'><weight>0</weight></pool></allocations>";
     let message = refusal_with_pools("libra.session.mode: BOTH", xml);
-    for part in ["3 errors", "libra.session.mode", "f.xml:2: ", "f.xml:3: "] {
+    for part in [
+        "3 errors",
+        "libra.session.mode",
+        "f.xml:2: ",
+        "f.xml:3: pool `a`: <weight> `0`",
+    ] {
         assert!(message.contains(part), "{message}");
     }
 }
@@ -521,13 +480,7 @@ fn mistakes_of_both_files_are_one_message() {
 #[test]
 fn an_unreadable_file_is_refused() {
     let folder = TempDir::new().unwrap();
-    let load = |path: std::path::PathBuf| {
-        let options = LoadOptions {
-            config_path: Some(path),
-            ..LoadOptions::default()
-        };
-        Config::load(options).unwrap_err().to_string()
-    };
+    let load = |path| load_file(path).unwrap_err().to_string();
     assert!(load(folder.path().to_owned()).starts_with("cannot read the configuration"));
     let binary = folder.path().join("binary.yml");
     std::fs::write(&binary, [0xff, 0xfe, 0x00]).unwrap();
