@@ -20,6 +20,7 @@ enum Arrivals {
     Random,
 }
 
+#[derive(Debug)]
 struct Figures {
     work_hours: f64,
     server_hours: f64,
@@ -29,43 +30,29 @@ struct Figures {
 }
 
 /// Prints and returns the means of five days.
-fn measure(arrivals: Arrivals, min: u32, max: u32) -> Figures {
-    let days: Vec<_> = (1..=5).map(|seed| play(arrivals, min, max, seed)).collect();
+fn measure(arrivals: Arrivals, max: u32) -> Figures {
+    let days: Vec<_> = (1..=5).map(|seed| play(arrivals, max, seed)).collect();
     let hours = |seconds: fn(&World) -> u64| {
         days.iter().map(seconds).sum::<u64>() as f64 / HOUR as f64 / days.len() as f64
     };
-    let decisions = |is_kind: fn(&Decision) -> bool| {
-        days.iter()
-            .flat_map(|it| &it.log)
-            .filter(|it| is_kind(&it.1))
-            .count()
-            / days.len()
-    };
-    let mut waits: Vec<u64> = days.iter().flat_map(|it| &it.waits).copied().collect();
-    waits.sort_unstable();
+    let decisions = days.iter().flat_map(|it| &it.log);
+    let waits: Vec<u64> = days.iter().flat_map(|it| &it.waits).copied().collect();
     let figures = Figures {
         work_hours: hours(|it| it.slot_seconds / u64::from(it.slots)),
         server_hours: hours(|it| it.server_seconds),
-        quick_percent: 100.0 * waits.partition_point(|it| *it < START) as f64 / waits.len() as f64,
-        moves: decisions(|it| matches!(it, Decision::Move { .. })),
+        quick_percent: 100.0 * waits.iter().filter(|it| **it < START).count() as f64
+            / waits.len() as f64,
+        moves: decisions
+            .filter(|it| matches!(it.1, Decision::Move { .. }))
+            .count()
+            / days.len(),
     };
-    println!(
-        "{arrivals:?}, min {min}, max {max}: {:.1} server hours for {:.1} of work; {:.1} % of {} statements wait less \
-         than {START} s, 95 % at most {} s; {} launches, {} moves",
-        figures.server_hours,
-        figures.work_hours,
-        figures.quick_percent,
-        waits.len() / days.len(),
-        waits[waits.len() * 95 / 100],
-        decisions(|it| matches!(it, Decision::Launch(..))),
-        figures.moves
-    );
+    println!("{arrivals:?}, max {max}: {figures:.1?}");
     figures
 }
 
-fn play(arrivals: Arrivals, min: u32, max: u32, seed: u64) -> World {
+fn play(arrivals: Arrivals, max: u32, seed: u64) -> World {
     let (mut world, mut rng) = (World::new(max, 80), SmallRng::seed_from_u64(seed));
-    world.limits.min = min;
     while world.now < DAY {
         let servers = match world.now / HOUR {
             9 | 14 => 8,
@@ -89,7 +76,7 @@ fn play(arrivals: Arrivals, min: u32, max: u32, seed: u64) -> World {
 
 #[test]
 fn clients_that_wait_for_their_answers() {
-    let day = measure(Arrivals::OneAfterAnother, 0, 8);
+    let day = measure(Arrivals::OneAfterAnother, 8);
     assert!(day.work_hours >= 37.5 && day.server_hours <= 50.0 && day.quick_percent >= 95.0);
     assert!(day.moves < 400, "sessions hop under a steady load");
 }
@@ -98,8 +85,7 @@ fn clients_that_wait_for_their_answers() {
 /// limit on waits then needs a higher `max`.
 #[test]
 fn statements_that_arrive_at_random() {
-    measure(Arrivals::Random, 8, 8);
-    assert!(measure(Arrivals::Random, 0, 8).server_hours <= 70.0);
-    let day = measure(Arrivals::Random, 0, 10);
+    assert!(measure(Arrivals::Random, 8).server_hours <= 70.0);
+    let day = measure(Arrivals::Random, 10);
     assert!(day.work_hours >= 37.5 && day.server_hours <= 70.0 && day.quick_percent >= 95.0);
 }

@@ -1,6 +1,6 @@
 //! Days of changing load with random faults. Each day has its own seed, settings and group.
 
-use libra_scaling::{Decision, Limits};
+use libra_scaling::Limits;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -31,28 +31,19 @@ fn days_of_changing_load_with_faults() {
     let number =
         |name, default: u64| std::env::var(name).map_or(default, |it| it.parse().expect(name));
     let (first, days) = (number("LIBRA_TEST_SEED", 1), number("DAYS", 20));
-    let (mut statements, mut launches, mut moves) = (0, 0, 0);
     let mut failed = Vec::new();
     for seed in (0..days).map(|day| first.wrapping_add(day)) {
         let day = std::thread::Builder::new().name(format!("LIBRA_TEST_SEED={seed}"));
-        let Ok(world) = day.spawn(move || Day::new(seed).play()).unwrap().join() else {
+        if day
+            .spawn(move || Day::new(seed).play())
+            .unwrap()
+            .join()
+            .is_err()
+        {
             failed.push(seed);
-            continue;
-        };
-        statements += world.waits.len();
-        launches += world
-            .log
-            .iter()
-            .filter(|it| matches!(it.1, Decision::Launch(..)))
-            .count();
-        moves += world
-            .log
-            .iter()
-            .filter(|it| matches!(it.1, Decision::Move { .. }))
-            .count();
+        }
     }
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    println!("{days} days: {statements} statements, {launches} launches, {moves} moves");
 }
 
 impl Day {
@@ -78,7 +69,7 @@ impl Day {
         *choices.choose(&mut self.rng).unwrap()
     }
 
-    fn play(mut self) -> World {
+    fn play(mut self) {
         while self.world.now < DAY {
             self.submit();
             if self.rng.random_ratio(1, 5 * MINUTE as u32) {
@@ -98,7 +89,6 @@ impl Day {
             );
             world.step();
         }
-        world
     }
 
     fn submit(&mut self) {
