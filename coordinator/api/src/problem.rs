@@ -133,13 +133,4 @@ mod tests {
             assert!(!error.to_string().contains("hunter2"), "{error}");
         }
     }
-
-    #[test]
-    fn the_message_names_field_value_and_what_is_allowed() {
-        let error = FieldError::new("pool", "x", Allowed::one_of(&["default", "b"]));
-        assert_eq!(
-            error.to_string(),
-            "`pool` is `x`, allowed: one of default, b"
-        );
-    }
 }

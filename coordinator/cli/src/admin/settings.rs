@@ -147,23 +147,14 @@ mod tests {
 
     #[test]
     fn names_and_values_come_in_pairs() {
-        let pairs = |words: &[&str]| {
-            let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-            let changes = pairs(&words).map_err(|error| error.to_string())?;
-            let changes = changes.into_iter();
-            Ok::<_, String>(
-                changes
-                    .map(|change| (change.name, change.value.unwrap()))
-                    .collect::<Vec<_>>(),
-            )
-        };
-        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        assert_eq!(pairs(&["a", "1"]), Ok(vec![pair("a", "1")]));
-        assert_eq!(
-            pairs(&["a=1", "b", "2"]),
-            Ok(vec![pair("a", "1"), pair("b", "2")])
-        );
-        assert_eq!(pairs(&["a", "1", "b"]), Err("b has no value".to_owned()));
+        let changes = pairs(&["a=1", "b", "2"].map(str::to_owned)).unwrap();
+        let read: Vec<_> = changes
+            .iter()
+            .map(|it| (it.name.as_str(), it.value.as_deref()))
+            .collect();
+        assert_eq!(read, [("a", Some("1")), ("b", Some("2"))]);
+        let error = pairs(&["a", "1", "b"].map(str::to_owned)).unwrap_err();
+        assert_eq!(error.to_string(), "b has no value");
     }
 
     #[test]

@@ -166,23 +166,9 @@ mod tests {
     #[test]
     fn a_long_cell_is_cut_on_terminals_only() {
         let long = page(&format!(r#"[[1, "{}"]]"#, "x".repeat(500)));
-        assert!(
-            Table::new(&long.schema, &long.rows, true)
-                .rows(&long.rows)
-                .len()
-                < 200
-        );
-        assert!(
-            Table::new(&long.schema, &long.rows, false)
-                .rows(&long.rows)
-                .len()
-                > 500
-        );
-        assert!(
-            Table::new(&long.schema, &long.rows, true)
-                .rows(&long.rows)
-                .contains('…')
-        );
+        let [cut, whole] = [true, false]
+            .map(|on_terminal| Table::new(&long.schema, &long.rows, on_terminal).rows(&long.rows));
+        assert!(cut.len() < 200 && cut.contains('…') && whole.len() > 500);
     }
 
     #[test]

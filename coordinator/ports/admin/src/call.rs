@@ -273,12 +273,12 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    fn metadata(pairs: &[(&'static str, &str)]) -> MetadataMap {
+    fn call_with(timeout: Option<&str>) -> CallLimits {
         let mut metadata = MetadataMap::new();
-        for (key, value) in pairs {
-            metadata.insert(*key, value.parse().unwrap());
+        if let Some(timeout) = timeout {
+            metadata.insert(TIMEOUT, timeout.parse().unwrap());
         }
-        metadata
+        CallLimits::of(&metadata, DEFAULT_TIMEOUT)
     }
 
     #[test]
@@ -303,21 +303,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn its_own_end_counts_and_comes_a_little_early() {
-        let call = CallLimits::of(&metadata(&[(TIMEOUT, "2S")]), DEFAULT_TIMEOUT);
-        assert_eq!(call.time_left(), Duration::from_millis(1_950));
-        let call = CallLimits::of(&metadata(&[(TIMEOUT, "100m")]), DEFAULT_TIMEOUT);
-        assert_eq!(call.time_left(), Duration::from_millis(90));
-        let call = CallLimits::of(&metadata(&[]), DEFAULT_TIMEOUT);
-        assert_eq!(
-            call.time_left(),
-            DEFAULT_TIMEOUT.saturating_sub(RESPONSE_MARGIN)
-        );
-        let call = CallLimits::of(&metadata(&[(TIMEOUT, "99999999H")]), DEFAULT_TIMEOUT);
-        assert_eq!(
-            call.time_left(),
-            MAX_TIMEOUT.saturating_sub(RESPONSE_MARGIN)
-        );
+    async fn a_call_ends_shortly_before_the_deadline_of_its_client() {
+        for (timeout, left) in [
+            (Some("2S"), Duration::from_millis(1_950)),
+            (Some("100m"), Duration::from_millis(90)),
+            (None, DEFAULT_TIMEOUT - RESPONSE_MARGIN),
+            (Some("99999999H"), MAX_TIMEOUT - RESPONSE_MARGIN),
+        ] {
+            assert_eq!(call_with(timeout).time_left(), left);
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -326,7 +320,7 @@ mod tests {
             (true, ErrorCode::OutcomeUnknown),
             (false, ErrorCode::DeadlineExceeded),
         ] {
-            let call = CallLimits::of(&metadata(&[(TIMEOUT, "2S")]), DEFAULT_TIMEOUT);
+            let call = call_with(Some("2S"));
             let work = std::future::pending::<Result<(), Failure>>();
             let failure = call.run(may_change, work).await.unwrap_err();
             let Failure::Refused(error) = failure else {
@@ -339,7 +333,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_call_is_passed_on_once() {
-        let call = CallLimits::of(&metadata(&[]), DEFAULT_TIMEOUT);
+        let call = call_with(None);
         assert!(!call.is_forwarded);
         let forwarded = CallLimits::of(call.forward(()).metadata(), DEFAULT_TIMEOUT);
         assert!(forwarded.is_forwarded);

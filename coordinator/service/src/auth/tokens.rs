@@ -231,10 +231,8 @@ mod tests {
             for role in ["", "admin"] {
                 let new = NewToken {
                     user: user.to_owned(),
-                    name: String::new(),
-                    groups: Vec::new(),
                     role: role.to_owned(),
-                    lifetime: None,
+                    ..NewToken::default()
                 };
                 assert_eq!(
                     validate(&new).unwrap_err().fields[0].field,

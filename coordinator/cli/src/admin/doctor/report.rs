@@ -154,11 +154,8 @@ mod tests {
             ..ClusterStatusResponse::default()
         };
         let facts = Facts {
-            locks: Vec::new(),
-            server_groups: Vec::new(),
-            promises: Vec::new(),
             cluster,
-            nodes: Vec::new(),
+            ..Facts::default()
         };
         let found = |check, severity, node, what: &str| Finding {
             check,

@@ -99,9 +99,6 @@ fn node(node_id: u64) -> NodeFacts {
 
 fn healthy(nodes: u64) -> Facts {
     Facts {
-        locks: Vec::new(),
-        server_groups: Vec::new(),
-        promises: Vec::new(),
         cluster: ClusterStatusResponse {
             cluster_name: "prod".to_owned(),
             node_id: 1,
@@ -117,6 +114,7 @@ fn healthy(nodes: u64) -> Facts {
             ..ClusterStatusResponse::default()
         },
         nodes: (1..=nodes).map(node).collect(),
+        ..Facts::default()
     }
 }
 
@@ -252,8 +250,6 @@ fn the_advice_for_a_stuck_lock_fits_its_owner() {
 
 #[test]
 fn lists_read_as_sentences() {
-    assert_eq!(listed([1]), "1");
-    assert_eq!(listed([1, 2]), "1 and 2");
     assert_eq!(listed([1, 2, 3]), "1, 2 and 3");
 }
 

@@ -173,19 +173,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_was_idle_for_minutes_is_used_again() {
+    async fn a_connection_may_idle_for_minutes_but_not_within_a_head() {
         let mut stream = served().await;
         for body in ["first", "", "third"] {
             echo(&mut stream, body).await;
             sleep(Duration::from_secs(600)).await;
         }
         echo(&mut stream, "last").await;
-    }
 
-    #[tokio::test(start_paused = true)]
-    async fn half_a_head_ends_the_connection_soon() {
-        let mut stream = served().await;
-        echo(&mut stream, "first").await;
         let begin = Instant::now();
         stream.write_all(b"POST / HTTP/1.1\r\n").await.unwrap();
         let mut rest = Vec::new();

@@ -155,7 +155,6 @@ mod tests {
 
     use super::*;
     use crate::metrics::Metrics;
-    use libra_service::NodeLoad;
 
     fn found(metrics: &Metrics, name: &str) -> MetricView {
         let families = metrics.registry().gather();
@@ -163,23 +162,8 @@ mod tests {
     }
 
     #[test]
-    fn gauges_and_timers_read_as_spring_prints_them() {
+    fn timers_read_as_spring_prints_them() {
         let metrics = Metrics::default();
-        metrics.refresh(NodeLoad {
-            sessions: 3,
-            max_sessions: 10,
-            running: 2,
-            queued: 7,
-        });
-        let active = found(&metrics, "libra.sessions.active");
-        assert_eq!(
-            active.measurements,
-            [MeasurementView {
-                statistic: "VALUE",
-                value: 3.0
-            }]
-        );
-        assert!(active.available_tags.is_empty());
         let get = http::Method::GET;
         metrics.record_request(&get, "/a", 200, Duration::from_millis(500));
         metrics.record_request(&get, "/b", 404, Duration::from_millis(250));

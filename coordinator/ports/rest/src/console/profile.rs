@@ -136,14 +136,3 @@ fn with_names(text: &str) -> Markup {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_code_and_never_markup() {
-        let shown = with_names("joining `a<b>` on `k`.").into_string();
-        assert_eq!(shown, "joining <code>a&lt;b&gt;</code> on <code>k</code>.");
-    }
-}

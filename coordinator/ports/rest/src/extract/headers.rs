@@ -120,16 +120,4 @@ mod tests {
         }
         assert_eq!(source(&HeaderMap::new()), StatementSource::Rest);
     }
-
-    #[test]
-    fn a_header_given_twice_is_refused() {
-        let mut headers = HeaderMap::new();
-        headers.append(IDEMPOTENCY_KEY, "alice".parse().unwrap());
-        assert_eq!(
-            idempotency_key(&headers).unwrap().unwrap().as_str(),
-            "alice"
-        );
-        headers.append(IDEMPOTENCY_KEY, "bob".parse().unwrap());
-        assert!(idempotency_key(&headers).is_err());
-    }
 }

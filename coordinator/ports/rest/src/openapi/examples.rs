@@ -150,12 +150,9 @@ mod tests {
             return wrong(document, &merged, value, at);
         }
         let kinds = match &schema["type"] {
-            Value::String(kind) => vec![kind.clone()],
-            Value::Array(kinds) => kinds
-                .iter()
-                .map(|k| k.as_str().unwrap().to_owned())
-                .collect(),
-            _ => return Vec::new(),
+            Value::Null => return Vec::new(),
+            Value::Array(kinds) => kinds.clone(),
+            kind => vec![kind.clone()],
         };
         let kind = match value {
             Value::Null => "null",
