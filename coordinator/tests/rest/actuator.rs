@@ -11,6 +11,7 @@ async fn health_metrics_and_prometheus() {
     let node = TestNode::shared().await;
     let client = &node.client;
     client.submit("SELECT 1").await;
+    client.submit("SELECT 2").await;
     let health = client.get("/actuator/health").await;
     health
         .assert_status(200)
@@ -30,7 +31,7 @@ async fn health_metrics_and_prometheus() {
         ("libra.sessions.active", 1.0),
         // One shared session, and 1000 sessions of Spark Connect clients.
         ("libra.sessions.max", 1001.0),
-        ("libra.jobs.concurrent", 1.0),
+        ("libra.jobs.concurrent", 2.0),
         ("libra.jobs.queued", 0.0),
     ] {
         assert!(

@@ -82,8 +82,8 @@ async fn a_list_shows_one_moment_whatever_ends_meanwhile() {
     let later = u64::MAX >> 2;
     // As if both statements had ended after the registry was read for the list, and job-4 was also submitted after
     // that.
-    node.write_history(3, later).await;
-    node.write_history(4, later).await;
+    node.write_history(3, 0, later).await;
+    node.write_history(4, 0, later).await;
     let list = node.client.get("/api/v1/statements").await;
     assert_eq!(
         list.each("statements", "jobId"),

@@ -47,7 +47,7 @@ async fn sessions_are_made_listed_and_closed() {
     let retry_after: u64 = third.header("retry-after").parse().unwrap();
     assert!((200..=301).contains(&retry_after), "{retry_after}");
     client
-        .query_in("user-bob")
+        .post("/api/v1/sessions/user-bob/statements", r#"{"code":"a"}"#)
         .await
         .assert_problem(429, "too-many-sessions");
 
@@ -64,7 +64,7 @@ async fn sessions_are_made_listed_and_closed() {
     node.open_session("user-alice").await;
     client.close_session("user-alice").await.assert_status(204);
     client
-        .query_in("user-alice")
+        .post("/api/v1/sessions/user-alice/statements", r#"{"code":"a"}"#)
         .await
         .assert_problem(409, "session-closed");
     node.finish_closing("user-alice").await;

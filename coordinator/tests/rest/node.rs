@@ -310,6 +310,8 @@ impl TestNode {
     }
 
     pub(crate) async fn finish_closing(&self, id: &str) {
+        // This call gives a concurrent request the time to find the session closing.
+        self.client.session(id).await;
         self.propose(Kind::SessionClosed(SessionClosed {
             session_id: id.to_owned(),
             epoch: self.session(id).epoch,
@@ -377,12 +379,12 @@ impl TestNode {
     }
 
     /// Writes an ended statement into the history, independently of the registry.
-    pub(crate) async fn write_history(&self, job: u64, completed_at_ms: u64) {
+    pub(crate) async fn write_history(&self, job: u64, started_at_ms: u64, completed_at_ms: u64) {
         let statement = StatementRecord {
             job,
             session_id: "default".to_owned(),
             state: StatementState::Succeeded.into(),
-            started_at_ms: 1_000,
+            started_at_ms,
             completed_at_ms,
             ..StatementRecord::default()
         };
@@ -391,7 +393,7 @@ impl TestNode {
 
     /// Writes a statement that ran for some seconds into the history, with its profile.
     pub(crate) async fn write_profile(&self, job: u64, profile: Value) {
-        self.write_history(job, 9_000).await;
+        self.write_history(job, 1_000, 9_000).await;
         let profile = serde_json::from_value(profile).unwrap();
         let written = self.history.put_profile(JobId(job), &profile).await;
         written.unwrap();

@@ -1,9 +1,10 @@
 //! Valid configurations, and the precedence of their sources.
 
-use libra_proto::types::NodeId;
-use proptest::prelude::*;
 use std::path::Path;
 use std::time::Duration;
+
+use libra_proto::types::NodeId;
+use proptest::prelude::*;
 
 use super::*;
 
@@ -418,8 +419,10 @@ fn no_file_is_needed_unless_named() {
 
 #[test]
 fn secrets_are_not_printed() {
-    let yaml = "spark: {remote: 'sc://a:1/;token=secret', config: {spark.hadoop.fs.s3a.secret.key: secret}}";
-    let config = load(yaml, &[], &[]).unwrap().config;
+    let yaml = "spark.config: {spark.hadoop.fs.s3a.secret.key: secret}";
+    let config = load(yaml, &[], &["spark.remote=sc://a:1/;token=secret"])
+        .unwrap()
+        .config;
     assert!(!format!("{config:?}").contains("secret\""), "{config:?}");
 }
 
