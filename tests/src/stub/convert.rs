@@ -1,14 +1,8 @@
-//! Converts between Spark Connect's messages and the engine's types.
+//! Converts Spark Connect's requests to the engine's types.
 
-use libra_proto::spark::{
-    self, config_request, config_request::operation::OpType, execute_plan_request,
-    interrupt_request, plan, relation, release_execute_request,
-};
-use spark::get_status_response::operation_status::OperationState as WireState;
+use libra_proto::spark::{self, execute_plan_request, plan, relation};
 
-use super::engine::{
-    Caller, ConfPair, ConfRequest, Execute, Interrupt, OperationState, Release, compile,
-};
+use super::engine::{Caller, Execute, compile};
 
 /// Default size of a chunk of a batch, in bytes.
 const CHUNK_BYTES: u64 = 4 << 20;
@@ -76,71 +70,5 @@ fn code_of(relation: spark::Relation) -> Option<String> {
     match relation.rel_type? {
         relation::RelType::Sql(sql) => Some(sql.query),
         relation::RelType::LocalRelation(_) | relation::RelType::Range(_) => None,
-    }
-}
-
-pub(super) fn interrupt(request: &spark::InterruptRequest) -> Interrupt {
-    use interrupt_request::{Interrupt as Named, InterruptType};
-    let (tag, id) = match &request.interrupt {
-        Some(Named::OperationTag(tag)) => (Some(tag.clone()), None),
-        Some(Named::OperationId(id)) => (None, Some(id.clone())),
-        None => (None, None),
-    };
-    match request.interrupt_type() {
-        InterruptType::All => Interrupt::All,
-        InterruptType::Tag => Interrupt::Tag(tag),
-        InterruptType::OperationId => Interrupt::Operation(id),
-        InterruptType::Unspecified => Interrupt::Unspecified,
-    }
-}
-
-pub(super) fn release(release: Option<release_execute_request::Release>) -> Option<Release> {
-    use release_execute_request::Release as Wire;
-    match release? {
-        Wire::ReleaseAll(_) => Some(Release::All),
-        Wire::ReleaseUntil(until) => Some(Release::Until(until.response_id)),
-    }
-}
-
-pub(super) fn conf(operation: Option<config_request::Operation>) -> Option<ConfRequest> {
-    Some(match operation?.op_type? {
-        OpType::Set(set) => ConfRequest::Set(pairs(set.pairs)),
-        OpType::Get(get) => ConfRequest::Get(get.keys),
-        OpType::GetWithDefault(get) => ConfRequest::GetWithDefault(pairs(get.pairs)),
-        OpType::GetOption(get) => ConfRequest::GetOption(get.keys),
-        OpType::GetAll(get) => ConfRequest::GetAll(get.prefix),
-        OpType::Unset(unset) => ConfRequest::Unset(unset.keys),
-        OpType::IsModifiable(request) => ConfRequest::IsModifiable(request.keys),
-    })
-}
-
-fn pairs(pairs: Vec<spark::KeyValue>) -> Vec<ConfPair> {
-    pairs
-        .into_iter()
-        .map(|pair| ConfPair {
-            key: pair.key,
-            value: pair.value,
-        })
-        .collect()
-}
-
-pub(super) fn key_values(pairs: Vec<ConfPair>) -> Vec<spark::KeyValue> {
-    pairs
-        .into_iter()
-        .map(|pair| spark::KeyValue {
-            key: pair.key,
-            value: pair.value,
-        })
-        .collect()
-}
-
-pub(super) fn state(state: OperationState) -> WireState {
-    match state {
-        OperationState::Unknown => WireState::Unknown,
-        OperationState::Running => WireState::Running,
-        OperationState::Terminating => WireState::Terminating,
-        OperationState::Succeeded => WireState::Succeeded,
-        OperationState::Failed => WireState::Failed,
-        OperationState::Cancelled => WireState::Cancelled,
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use libra_proto::spark::analyze_plan_request::Analyze;
+use libra_proto::spark::interrupt_request::Interrupt;
 use libra_proto::spark::spark_connect_service_server::SparkConnectService;
 use libra_proto::spark::{
     AnalyzePlanRequest, AnalyzePlanResponse, CloneSessionRequest, CloneSessionResponse,
@@ -19,7 +20,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Response, Status};
 
 use super::convert::{self, caller};
-use super::engine::{Engine, Interrupt, Millis, RpcError};
+use super::engine::{Attached, Engine, Millis, RpcError};
 use super::faults::{Fault, Lose, Method};
 use super::shared::Shared;
 use super::status::{detailed, status};
@@ -119,9 +120,7 @@ impl Service {
         &self,
         method: Method,
         session_id: String,
-        call: impl FnOnce(&mut Engine, Millis) -> Result<super::engine::Attached, RpcError>
-        + Send
-        + 'static,
+        call: impl FnOnce(&mut Engine, Millis) -> Result<Attached, RpcError> + Send + 'static,
     ) -> Result<Response<ResponseStream>, Status> {
         self.needs_context()?;
         let fault = self.shared.faults.take(method);
@@ -253,7 +252,7 @@ impl SparkConnectService for Service {
     ) -> Result<Response<ConfigResponse>, Status> {
         let is_from_libra = request.metadata().contains_key(CALL_HEADER);
         let (request, caller) = split_request!(request);
-        let Some(operation) = convert::conf(request.operation) else {
+        let Some(operation) = request.operation.and_then(|it| it.op_type) else {
             return Err(Status::internal("config operation not set"));
         };
         if is_from_libra {
@@ -261,7 +260,7 @@ impl SparkConnectService for Service {
                 .shared
                 .with(|engine, now| engine.call_plug_in(now, &operation));
             return Ok(Response::new(ConfigResponse {
-                pairs: convert::key_values(pairs),
+                pairs,
                 ..ConfigResponse::default()
             }));
         }
@@ -273,7 +272,7 @@ impl SparkConnectService for Service {
         Ok(Response::new(ConfigResponse {
             session_id: request.session_id,
             server_side_session_id,
-            pairs: convert::key_values(pairs),
+            pairs,
             warnings: Vec::new(),
         }))
     }
@@ -286,18 +285,20 @@ impl SparkConnectService for Service {
         let (request, caller) = split_request!(request);
         let client_type = request.client_type.as_deref();
         self.record_caller("Interrupt", &request.session_id, client_type);
-        let what = convert::interrupt(&request);
+        let session_id = request.session_id.clone();
         let (server_side_session_id, interrupted_ids) = self
-            .call(Method::Interrupt, move |engine, now| match &what {
-                Interrupt::Operation(Some(id)) if jobs_only && engine.settings().plug_in => {
-                    let server_id = engine.cancel_jobs(now, &caller, id)?;
-                    Ok((server_id, Vec::new()))
+            .call(Method::Interrupt, move |engine, now| {
+                match &request.interrupt {
+                    Some(Interrupt::OperationId(id)) if jobs_only && engine.settings().plug_in => {
+                        let server_id = engine.cancel_jobs(now, &caller, id)?;
+                        Ok((server_id, Vec::new()))
+                    }
+                    _ => engine.interrupt(now, &caller, &request),
                 }
-                _ => engine.interrupt(now, &caller, &what),
             })
             .await?;
         Ok(Response::new(InterruptResponse {
-            session_id: request.session_id,
+            session_id,
             server_side_session_id,
             interrupted_ids,
         }))
@@ -308,7 +309,7 @@ impl SparkConnectService for Service {
         request: Request<ReleaseExecuteRequest>,
     ) -> Result<Response<ReleaseExecuteResponse>, Status> {
         let (request, caller) = split_request!(request);
-        let Some(release) = convert::release(request.release) else {
+        let Some(release) = request.release else {
             return Err(Status::internal("unknown ReleaseExecute type"));
         };
         let client_type = request.client_type.as_deref();
@@ -378,7 +379,7 @@ impl SparkConnectService for Service {
         request: Request<GetStatusRequest>,
     ) -> Result<Response<GetStatusResponse>, Status> {
         let (request, caller) = split_request!(request);
-        let ids = request.operation_status.map(|status| status.operation_ids);
+        let ids = request.operation_status.unwrap_or_default().operation_ids;
         let (server_side_session_id, states) = self
             .call(Method::GetStatus, move |engine, now| {
                 engine.status(now, &caller, ids)
@@ -389,7 +390,7 @@ impl SparkConnectService for Service {
             .map(
                 |(operation_id, state)| get_status_response::OperationStatus {
                     operation_id,
-                    state: convert::state(state).into(),
+                    state: state.into(),
                 },
             )
             .collect();

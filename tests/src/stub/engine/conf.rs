@@ -1,48 +1,14 @@
 //! Session configuration: which keys can be set, and the errors for others.
 
+use libra_proto::spark::KeyValue;
+use libra_proto::spark::config_request::operation::OpType;
+
 use super::session::Session;
 use super::settings::{Profile, Settings};
 use super::{Caller, Engine, Millis, RpcError, SparkError};
 
-/// A key with its value, if it has one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfPair {
-    /// Name of the setting.
-    pub key: String,
-    /// Its value.
-    pub value: Option<String>,
-}
-
-/// One of `Config`'s operations.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ConfRequest {
-    /// Sets all pairs, and stops at the first that cannot be set.
-    Set(Vec<ConfPair>),
-    /// Values of keys; an unknown key is an error.
-    Get(Vec<String>),
-    /// Values of keys, with defaults.
-    GetWithDefault(Vec<ConfPair>),
-    /// Values of keys. `None` for an unknown key.
-    GetOption(Vec<String>),
-    /// All settings, or those with a prefix, which is removed from the keys.
-    GetAll(Option<String>),
-    /// Removes settings.
-    Unset(Vec<String>),
-    /// Whether Spark reports a key as modifiable. Its answer is unreliable.
-    IsModifiable(Vec<String>),
-}
-
 /// Default settings of a session.
-const DEFAULTS: &[(&str, &str)] = &[
-    (
-        "spark.app.name",
-        "org.apache.spark.sql.connect.service.SparkConnectServer",
-    ),
-    ("spark.sql.ansi.enabled", "true"),
-    ("spark.sql.session.timeZone", "Etc/UTC"),
-    ("spark.sql.shuffle.partitions", "200"),
-    ("spark.sql.warehouse.dir", "file:/spark-warehouse"),
-];
+const DEFAULTS: &[(&str, &str)] = &[("spark.sql.session.timeZone", "Etc/UTC")];
 
 const STATIC: &[&str] = &[
     "spark.sql.warehouse.dir",
@@ -59,25 +25,13 @@ impl Engine {
         &mut self,
         now: Millis,
         caller: &Caller,
-        request: ConfRequest,
-    ) -> Result<(String, Vec<ConfPair>), RpcError> {
+        request: OpType,
+    ) -> Result<(String, Vec<KeyValue>), RpcError> {
         self.advance(now);
         let key = self.session_or_new(now, caller)?;
-        let settings = self.settings.clone();
-        let profile = settings.profile;
-        let Some(session) = self.sessions.get_mut(&key) else {
-            return Err(RpcError::Unavailable);
-        };
-        let server_id = session.server_id.clone();
-        match session.configure(profile.keeps_operations(), request) {
-            Ok(mut pairs) => {
-                for asked in &mut pairs {
-                    if let Some(value) = driver_conf(&settings, &asked.key) {
-                        asked.value = Some(value);
-                    }
-                }
-                Ok((server_id, pairs))
-            }
+        let session = self.sessions.get_mut(&key).ok_or(RpcError::Unavailable)?;
+        match session.configure(&self.settings, request) {
+            Ok(pairs) => Ok((self.server_id(&key), pairs)),
             Err(error) => Err(self.fail(&key, error)),
         }
     }
@@ -104,87 +58,48 @@ fn driver_conf(settings: &Settings, key: &str) -> Option<String> {
 impl Session {
     fn configure(
         &mut self,
-        settable: bool,
-        request: ConfRequest,
-    ) -> Result<Vec<ConfPair>, SparkError> {
+        settings: &Settings,
+        request: OpType,
+    ) -> Result<Vec<KeyValue>, SparkError> {
+        let read = |key: String, default: Option<String>| KeyValue {
+            value: driver_conf(settings, &key).or(self.conf(&key)).or(default),
+            key,
+        };
         match request {
-            ConfRequest::Set(pairs) => {
-                for pair in pairs {
-                    self.set_conf(settable, &pair.key, pair.value.as_deref())?;
+            OpType::Get(get) => {
+                let pairs: Vec<_> = get.keys.into_iter().map(|key| read(key, None)).collect();
+                match pairs.iter().find(|pair| pair.value.is_none()) {
+                    Some(unknown) => Err(SparkError::conf_not_found(&unknown.key)),
+                    None => Ok(pairs),
+                }
+            }
+            OpType::GetOption(get) => Ok(get.keys.into_iter().map(|key| read(key, None)).collect()),
+            OpType::GetWithDefault(get) => Ok(get
+                .pairs
+                .into_iter()
+                .map(|it| read(it.key, it.value))
+                .collect()),
+            OpType::Set(set) => {
+                for pair in set.pairs {
+                    self.set_conf(settings.profile, &pair.key, pair.value())?;
                 }
                 Ok(Vec::new())
             }
-            ConfRequest::Get(keys) => keys
-                .into_iter()
-                .map(|key| match self.conf(&key) {
-                    Some(value) => Ok(pair(key, Some(value))),
-                    None => Err(SparkError::conf_not_found(&key)),
-                })
-                .collect(),
-            ConfRequest::GetWithDefault(pairs) => Ok(pairs
-                .into_iter()
-                .map(|given| {
-                    let value = self.conf(&given.key).or(given.value);
-                    pair(given.key, value)
-                })
-                .collect()),
-            ConfRequest::GetOption(keys) => Ok(keys
-                .into_iter()
-                .map(|key| {
-                    let value = self.conf(&key);
-                    pair(key, value)
-                })
-                .collect()),
-            ConfRequest::GetAll(prefix) => Ok(self.all_conf(prefix.as_deref().unwrap_or(""))),
-            ConfRequest::Unset(keys) => {
-                for key in keys {
-                    modifiable(&key)?;
-                    self.conf.remove(&key);
-                }
-                Ok(Vec::new())
-            }
-            ConfRequest::IsModifiable(keys) => Ok(keys
-                .into_iter()
-                .map(|key| {
-                    let known = key.starts_with("spark.sql.") && !STATIC.contains(&key.as_str());
-                    pair(key, Some(known.to_string()))
-                })
-                .collect()),
+            other => Err(SparkError::unsupported(&format!("{other:?}"))),
         }
     }
 
     /// Sets one key.
     pub(super) fn set_conf(
         &mut self,
-        settable: bool,
+        profile: Profile,
         key: &str,
-        value: Option<&str>,
+        value: &str,
     ) -> Result<(), SparkError> {
-        if !settable && key.starts_with("spark.") {
-            return Err(SparkError::new(
-                "UNSUPPORTED",
-                &format!("configuration {key} is not supported"),
-                "0A000",
-            ));
+        if profile == Profile::Sail && key.starts_with("spark.") {
+            return Err(SparkError::unsupported(key));
         }
         modifiable(key)?;
-        let Some(value) = value else {
-            return Err(SparkError::new(
-                "INTERNAL_ERROR",
-                &format!("requirement failed: value cannot be null for key: {key}"),
-                "XX000",
-            ));
-        };
-        if key == "spark.sql.shuffle.partitions" && value.parse::<u32>().is_err() {
-            return Err(SparkError::new(
-                "INVALID_CONF_VALUE.TYPE_MISMATCH",
-                &format!(
-                    "The value '{value}' in the config \"{key}\" is invalid. It should be a/an \
-                     'int' value."
-                ),
-                "22022",
-            ));
-        }
         self.conf.insert(key.into(), value.into());
         Ok(())
     }
@@ -198,21 +113,6 @@ impl Session {
                 .map(|(_, value)| (*value).into())
         })
     }
-
-    fn all_conf(&self, prefix: &str) -> Vec<ConfPair> {
-        DEFAULTS
-            .iter()
-            .map(|(key, _)| *key)
-            .filter(|key| !self.conf.contains_key(*key))
-            .chain(self.conf.keys().map(String::as_str))
-            .filter_map(|key| Some((key.strip_prefix(prefix)?, self.conf(key))))
-            .map(|(rest, value)| pair(rest.into(), value))
-            .collect()
-    }
-}
-
-fn pair(key: String, value: Option<String>) -> ConfPair {
-    ConfPair { key, value }
 }
 
 fn modifiable(key: &str) -> Result<(), SparkError> {

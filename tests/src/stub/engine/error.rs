@@ -269,26 +269,11 @@ impl SparkError {
         )
     }
 
-    pub(super) fn interrupt_needs(parameter: &str, kind: &str) -> Self {
-        Self::of(
-            SQL,
-            &format!("INVALID_PARAMETER_VALUE.{kind}"),
-            &format!(
-                "The value of parameter(s) {parameter} in interrupt is invalid: no {parameter} \
-                 provided."
-            ),
-            "22023",
-            &[("parameter", parameter), ("functionName", "interrupt")],
-        )
-    }
-
-    pub(super) fn interrupt_kind() -> Self {
-        Self::of(
-            SQL,
-            "UNSUPPORTED_FEATURE.INTERRUPT_TYPE",
-            "The feature is not supported: Unsupported interrupt type: INTERRUPT_TYPE_UNSPECIFIED.",
+    pub(super) fn unsupported(what: &str) -> Self {
+        Self::new(
+            "UNSUPPORTED",
+            &format!("The stub does not support {what}."),
             "0A000",
-            &[],
         )
     }
 

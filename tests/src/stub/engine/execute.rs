@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::operation::{Ended, Operation, Request};
+use super::operation::{Operation, Request};
 use super::sql;
 use super::{
-    Caller, Engine, Millis, OperationNo, RpcError, ScheduledEvent, Script, SessionKey, SparkError,
-    Statement, StreamId,
+    Caller, Engine, Millis, OperationNo, OperationState, RpcError, ScheduledEvent, Script,
+    SessionKey, SparkError, Statement, StreamId,
 };
 
 /// `ExecutePlan`.
@@ -127,7 +127,6 @@ impl Engine {
 
     /// Completes a statement with settings, views and tables of its session and driver.
     pub(super) fn resolve(&mut self, key: &SessionKey, statement: &Statement) -> Arc<Script> {
-        let settable = self.settings.profile.keeps_operations();
         let Some(session) = self.sessions.get_mut(key) else {
             return Arc::new(Script::refused(SparkError::no_plan()));
         };
@@ -138,7 +137,7 @@ impl Engine {
                 return Arc::new(sql::key_value(name, &value));
             }
             Statement::SetConf(name, value) => {
-                return Arc::new(match session.set_conf(settable, name, Some(value)) {
+                return Arc::new(match session.set_conf(self.settings.profile, name, value) {
                     Ok(()) => sql::key_value(name, value),
                     Err(error) => Script::refused(error),
                 });
@@ -234,7 +233,12 @@ impl Engine {
         self.sessions.get(key)?.operations.get(id).copied()
     }
 
-    pub(super) fn final_state(&mut self, now: Millis, key: &SessionKey, id: &str) -> Option<Ended> {
+    pub(super) fn final_state(
+        &mut self,
+        now: Millis,
+        key: &SessionKey,
+        id: &str,
+    ) -> Option<OperationState> {
         let lasts = self.settings.operation_memory_ms;
         self.sessions.get_mut(key)?.final_state(id, now, lasts)
     }

@@ -1,44 +1,11 @@
 //! Calls about operations that open no stream: release, interrupt, status.
 
-use super::operation::{Ended, Operation};
-use super::{Caller, Engine, Millis, RpcError, SessionKey, SparkError};
+use libra_proto::spark::InterruptRequest;
+use libra_proto::spark::interrupt_request::{Interrupt, InterruptType};
+use libra_proto::spark::release_execute_request::Release;
 
-/// Target of `Interrupt`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Interrupt {
-    /// All operations of the session.
-    All,
-    /// All operations with this tag.
-    Tag(Option<String>),
-    /// One operation.
-    Operation(Option<String>),
-    /// An unsupported target.
-    Unspecified,
-}
-
-/// What `ReleaseExecute` releases.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Release {
-    /// The whole operation.
-    All,
-    /// The responses up to and including this one.
-    Until(String),
-}
-
-/// State of an operation, as `GetStatus` reports it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OperationState {
-    /// Unknown or forgotten.
-    Unknown,
-    Running,
-    /// Ended but not released.
-    Terminating,
-    /// Succeeded and released.
-    Succeeded,
-    /// Failed and released.
-    Failed,
-    Cancelled,
-}
+use super::operation::Operation;
+use super::{Caller, Engine, Millis, OperationState, RpcError, SessionKey, SparkError};
 
 impl Engine {
     /// `ReleaseExecute`. Returns the server-side session id, and whether the operation existed.
@@ -70,9 +37,9 @@ impl Engine {
             return Err(self.fail(&key, SparkError::not_reattachable()));
         }
         match release {
-            Release::All => self.remove_operation(now, no, false),
-            Release::Until(response_id) => {
-                if let Err(error) = operation.release_until(response_id) {
+            Release::ReleaseAll(_) => self.remove_operation(now, no, false),
+            Release::ReleaseUntil(until) => {
+                if let Err(error) = operation.release_until(&until.response_id) {
                     return Err(self.fail(&key, error));
                 }
             }
@@ -84,37 +51,19 @@ impl Engine {
     /// Has no effect on operations that arrive later.
     ///
     /// # Errors
-    /// Spark's errors: a session that changed or closed, a request that names nothing.
+    /// Spark's errors: a session that changed or closed.
     pub fn interrupt(
         &mut self,
         now: Millis,
         caller: &Caller,
-        what: &Interrupt,
+        request: &InterruptRequest,
     ) -> Result<(String, Vec<String>), RpcError> {
         self.advance(now);
         let key = self.session_or_new(now, caller)?;
-        let missing = match what {
-            Interrupt::Operation(None) => Some(SparkError::interrupt_needs(
-                "operation_id",
-                "INTERRUPT_TYPE_OPERATION_ID_REQUIRES_ID",
-            )),
-            Interrupt::Tag(None) => Some(SparkError::interrupt_needs(
-                "operation_tag",
-                "INTERRUPT_TYPE_TAG_REQUIRES_TAG",
-            )),
-            Interrupt::Unspecified => Some(SparkError::interrupt_kind()),
-            Interrupt::All | Interrupt::Tag(Some(_)) | Interrupt::Operation(Some(_)) => None,
-        };
-        if let Some(error) = missing {
-            return Err(self.fail(&key, error));
-        }
-        let meant = |id: &String, operation: &Operation| match what {
-            Interrupt::All => true,
-            Interrupt::Tag(tag) => tag
-                .as_ref()
-                .is_some_and(|t| operation.request.tags.contains(t)),
-            Interrupt::Operation(named) => named.as_ref() == Some(id),
-            Interrupt::Unspecified => false,
+        let meant = |id: &String, operation: &Operation| match &request.interrupt {
+            Some(Interrupt::OperationId(named)) => named == id,
+            Some(Interrupt::OperationTag(tag)) => operation.request.tags.contains(tag),
+            None => request.interrupt_type() == InterruptType::All,
         };
         let session = self.sessions.get(&key).ok_or(RpcError::Unavailable)?;
         let candidates: Vec<_> = session
@@ -151,7 +100,7 @@ impl Engine {
         Ok(self.server_id(&key))
     }
 
-    /// `GetStatus`. Returns the states of these operations, or of all if the list is empty.
+    /// `GetStatus`. Returns the states of these operations.
     ///
     /// # Errors
     /// [`RpcError::Unimplemented`] if the profile does not support the call. Otherwise Spark's own
@@ -160,7 +109,7 @@ impl Engine {
         &mut self,
         now: Millis,
         caller: &Caller,
-        operation_ids: Option<Vec<String>>,
+        operation_ids: Vec<String>,
     ) -> Result<(String, Vec<(String, OperationState)>), RpcError> {
         self.advance(now);
         if !self.settings.profile.has_get_status() {
@@ -169,18 +118,7 @@ impl Engine {
             });
         }
         let key = self.session_only(now, caller)?;
-        let session = self.sessions.get(&key).ok_or(RpcError::Unavailable)?;
-        let ids = match operation_ids {
-            None => Vec::new(),
-            Some(ids) if ids.is_empty() => session
-                .operations
-                .keys()
-                .chain(session.memory.keys())
-                .cloned()
-                .collect(),
-            Some(ids) => ids,
-        };
-        let states = ids
+        let states = operation_ids
             .into_iter()
             .map(|id| {
                 let state = self.state_of(now, &key, &id);
@@ -194,14 +132,12 @@ impl Engine {
         let living = self.find(key, id).and_then(|no| self.operations.get(&no));
         match living.map(|operation| operation.ended) {
             Some(None) => OperationState::Running,
-            Some(Some(Ended::Cancelled)) => OperationState::Cancelled,
-            Some(Some(Ended::Succeeded | Ended::Failed)) => OperationState::Terminating,
-            None => match self.final_state(now, key, id) {
-                None => OperationState::Unknown,
-                Some(Ended::Succeeded) => OperationState::Succeeded,
-                Some(Ended::Failed) => OperationState::Failed,
-                Some(Ended::Cancelled) => OperationState::Cancelled,
-            },
+            Some(Some(OperationState::Cancelled)) => OperationState::Cancelled,
+            // Ended, but not released.
+            Some(Some(_)) => OperationState::Terminating,
+            None => self
+                .final_state(now, key, id)
+                .unwrap_or(OperationState::Unknown),
         }
     }
 }

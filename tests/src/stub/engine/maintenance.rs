@@ -5,11 +5,11 @@ use std::collections::{BTreeSet, VecDeque};
 
 use serde_json::Value;
 
-use super::operation::{Ended, Operation};
+use super::operation::Operation;
 use super::session::Memory;
 use super::{
-    Effect, Ending, Engine, Execution, Millis, OperationNo, Outcome, RpcError, ScheduledEvent,
-    SessionKey,
+    Effect, Ending, Engine, Execution, Millis, OperationNo, OperationState, Outcome, RpcError,
+    ScheduledEvent, SessionKey,
 };
 
 /// Ids of abandoned operations. The oldest are dropped first.
@@ -202,7 +202,7 @@ impl Engine {
         }
         if self.settings.profile.remembers_operations() {
             let memory = Memory {
-                ended: operation.ended.unwrap_or(Ended::Cancelled),
+                ended: operation.ended.unwrap_or(OperationState::Cancelled),
                 expires: now.saturating_add(self.settings.operation_memory_ms),
             };
             session.memory.insert(id, memory);

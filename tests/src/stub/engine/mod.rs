@@ -30,14 +30,13 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use libra_proto::spark::get_status_response::operation_status::OperationState;
 use serde_json::Value;
 
 pub use caller::{Caller, SessionKey};
-pub use conf::{ConfPair, ConfRequest};
 pub use error::{QueryContext, RpcError, SparkError};
 pub use execute::{Attached, Execute};
 pub use ledger::{Execution, Ledger, Outcome, Written};
-pub use lifecycle::{Interrupt, OperationState, Release};
 pub use response::{Kind, Outgoing, StreamId};
 pub use script::{Ending, Script, Writes};
 pub use settings::{Profile, Settings};

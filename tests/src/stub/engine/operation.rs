@@ -2,18 +2,10 @@
 
 use std::sync::Arc;
 
-use super::{Kind, Millis, Script, SessionKey, SparkError, StreamId, mix, uuid_of};
+use super::{Kind, Millis, OperationState, Script, SessionKey, SparkError, StreamId, mix, uuid_of};
 
 /// Size of a response without its payload, in bytes: four ids and framing.
 const RESPONSE_OVERHEAD: u64 = 154;
-
-/// How an operation ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ended {
-    Succeeded,
-    Failed,
-    Cancelled,
-}
 
 /// Result of reading the response at an index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +45,8 @@ pub(super) struct Operation {
     pub(super) execution: Option<usize>,
     pub(super) attached: Option<StreamId>,
     pub(super) detached_since: Option<Millis>,
-    pub(super) ended: Option<Ended>,
+    /// The final state: succeeded, failed or cancelled.
+    pub(super) ended: Option<OperationState>,
     pub(super) error: Option<SparkError>,
     seed: u64,
     has_schema: bool,
@@ -128,9 +121,9 @@ impl Operation {
             }
         }
         self.ended = Some(if failure.is_some() {
-            Ended::Failed
+            OperationState::Failed
         } else {
-            Ended::Succeeded
+            OperationState::Succeeded
         });
         self.error = failure;
     }
@@ -145,7 +138,7 @@ impl Operation {
 
     /// Ends the operation by an interrupt. Unread responses are lost.
     pub(super) fn cancel(&mut self) {
-        self.ended = Some(Ended::Cancelled);
+        self.ended = Some(OperationState::Cancelled);
         self.error = Some(SparkError::operation_canceled());
         self.released = self.produced.len();
     }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use libra_proto::spark::KeyValue;
+use libra_proto::spark::config_request::{GetWithDefault, operation::OpType};
 use serde_json::{Value, json};
 
-use super::{ConfPair, ConfRequest, Engine, Millis, Outcome};
+use super::{Engine, Millis, Outcome};
 
 const CALL_KEY: &str = "libra.call";
 const RESULT_KEY: &str = "libra.result";
@@ -12,9 +14,9 @@ const RESULT_KEY: &str = "libra.result";
 impl Engine {
     /// Answers a call of Libra to its plug-in. Without a result, it returns the default value of the key, as a Spark without
     /// the plug-in does.
-    pub fn call_plug_in(&mut self, now: Millis, request: &ConfRequest) -> Vec<ConfPair> {
+    pub fn call_plug_in(&mut self, now: Millis, request: &OpType) -> Vec<KeyValue> {
         self.advance(now);
-        let ConfRequest::GetWithDefault(pairs) = request else {
+        let OpType::GetWithDefault(GetWithDefault { pairs }) = request else {
             return Vec::new();
         };
         let call = pairs
@@ -22,7 +24,7 @@ impl Engine {
             .find(|it| it.key == CALL_KEY && self.settings.plug_in);
         let call = call.and_then(|it| serde_json::from_str(it.value.as_deref()?).ok());
         match call.and_then(|call| self.result_of(&call)) {
-            Some(result) => vec![ConfPair {
+            Some(result) => vec![KeyValue {
                 key: RESULT_KEY.to_owned(),
                 value: Some(result.to_string()),
             }],

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::operation::Ended;
 use super::session_state::Notes;
-use super::{Caller, Engine, Millis, OperationNo, RpcError, SessionKey, SparkError, Statement};
+use super::{
+    Caller, Engine, Millis, OperationNo, OperationState, RpcError, SessionKey, SparkError,
+    Statement,
+};
 
 /// Number of errors that a session keeps for `FetchErrorDetails`.
 const ERRORS_KEPT: usize = 20;
@@ -12,7 +14,7 @@ const ERRORS_KEPT: usize = 20;
 /// Final state of a released operation, which expires.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Memory {
-    pub(super) ended: Ended,
+    pub(super) ended: OperationState,
     pub(super) expires: Millis,
 }
 
@@ -46,7 +48,12 @@ impl Session {
 
     /// Final state of a released operation, if it has not expired. Each call renews the expiry
     /// time.
-    pub(super) fn final_state(&mut self, id: &str, now: Millis, lasts: Millis) -> Option<Ended> {
+    pub(super) fn final_state(
+        &mut self,
+        id: &str,
+        now: Millis,
+        lasts: Millis,
+    ) -> Option<OperationState> {
         let memory = self.memory.get_mut(id)?;
         if memory.expires <= now {
             self.memory.remove(id);

@@ -1,5 +1,7 @@
 //! Tests of the ledger, and of the rules that the conformance suite does not check.
 
+use libra_proto::spark::release_execute_request::{Release, ReleaseAll};
+
 use super::*;
 
 const CALLER: &str = "6b1d3c1e-0000-4000-8000-000000000001";
@@ -59,15 +61,12 @@ fn run(engine: &mut Engine, now: Millis, id: &str, sql: &str) -> Result<Vec<Kind
     }
 }
 
-fn release(engine: &mut Engine, now: Millis, id: &str) {
-    engine.release(now, &caller(), id, &Release::All).unwrap();
-}
-
 #[test]
 fn a_released_id_is_remembered_for_as_long_as_it_is_asked_for() {
     let mut engine = engine(|settings| settings.operation_memory_ms = 1_000);
     run(&mut engine, 0, OPERATION, "SELECT 1").unwrap();
-    release(&mut engine, 0, OPERATION);
+    let all = Release::ReleaseAll(ReleaseAll {});
+    engine.release(0, &caller(), OPERATION, &all).unwrap();
     for now in [900, 1_800, 2_700] {
         assert_eq!(
             run(&mut engine, now, OPERATION, "SELECT 1").unwrap_err(),
