@@ -21,7 +21,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::convert::{self, caller};
 use super::engine::{Attached, Engine, Millis, RpcError};
-use super::faults::{Fault, Lose, Method};
+use super::faults::{Lose, Method};
 use super::shared::Shared;
 use super::status::{detailed, status};
 use super::streaming::Responses;
@@ -62,28 +62,37 @@ impl Service {
         method: Method,
         call: impl FnOnce(&mut Engine, Millis) -> Result<T, RpcError> + Send + 'static,
     ) -> Result<T, Status> {
-        let Some(fault) = self.shared.faults.take(method) else {
-            return self.shared.with(call).map_err(|error| status(&error));
-        };
-        refused(&fault)?;
+        self.with_fault(method, move |shared, _| shared.with(call))
+            .await
+    }
+
+    /// Runs `call` under the next scripted fault of this method. It gets the fault's `cut_after`.
+    async fn with_fault<T: Send + 'static>(
+        &self,
+        method: Method,
+        call: impl FnOnce(Arc<Shared>, Option<u64>) -> Result<T, RpcError> + Send + 'static,
+    ) -> Result<T, Status> {
         let shared = self.shared.clone();
-        let lose = fault.lose;
+        let Some(fault) = shared.faults.take(method) else {
+            return call(shared, None).map_err(|error| status(&error));
+        };
+        if let Lose::Refused(code) = fault.lose {
+            return Err(Status::new(Code::from_i32(code), "refused by a proxy"));
+        }
         // A separate task: a delayed request arrives even if its client has disconnected.
         let late = tokio::spawn(async move {
             tokio::time::sleep(Duration::from_millis(fault.delay_ms)).await;
-            if lose == Lose::Request {
+            if fault.lose == Lose::Request {
                 return Err(RpcError::Unavailable);
             }
-            let result = shared.with(call)?;
-            if lose == Lose::Answer {
+            let result = call(shared, fault.cut_after)?;
+            if fault.lose == Lose::Answer {
                 return Err(RpcError::Unavailable);
             }
             Ok(result)
         });
-        match late.await {
-            Ok(result) => result.map_err(|error| status(&error)),
-            Err(_) => Err(status(&RpcError::Unavailable)),
-        }
+        let result = late.await.unwrap_or(Err(RpcError::Unavailable));
+        result.map_err(|error| status(&error))
     }
 
     /// Fails if Libra's plug-in has an older state than a statement relies on.
@@ -123,29 +132,10 @@ impl Service {
         call: impl FnOnce(&mut Engine, Millis) -> Result<Attached, RpcError> + Send + 'static,
     ) -> Result<Response<ResponseStream>, Status> {
         self.needs_context()?;
-        let fault = self.shared.faults.take(method);
-        let shared = self.shared.clone();
-        let Some(fault) = fault else {
-            let responses = Responses::attach(shared, session_id, None, call);
-            return respond_with_first(responses.map_err(|error| status(&error))?).await;
-        };
-        refused(&fault)?;
-        let late = tokio::spawn(async move {
-            tokio::time::sleep(Duration::from_millis(fault.delay_ms)).await;
-            if fault.lose == Lose::Request {
-                return Err(RpcError::Unavailable);
-            }
-            let responses = Responses::attach(shared, session_id, fault.cut_after, call)?;
-            if fault.lose == Lose::Answer {
-                return Err(RpcError::Unavailable);
-            }
-            Ok(responses)
+        let responses = self.with_fault(method, move |shared, cut_after| {
+            Responses::attach(shared, session_id, cut_after, call)
         });
-        match late.await {
-            Ok(Ok(responses)) => respond_with_first(responses).await,
-            Ok(Err(error)) => Err(status(&error)),
-            Err(_) => Err(status(&RpcError::Unavailable)),
-        }
+        respond_with_first(responses.await?).await
     }
 }
 
@@ -157,13 +147,6 @@ async fn respond_with_first(mut responses: Responses) -> Result<Response<Respons
     Ok(Response::new(Box::pin(
         first.chain(responses.into_stream()),
     )))
-}
-
-fn refused(fault: &Fault) -> Result<(), Status> {
-    match fault.lose {
-        Lose::Refused(code) => Err(Status::new(Code::from_i32(code), "refused by a proxy")),
-        Lose::Nothing | Lose::Request | Lose::Answer => Ok(()),
-    }
 }
 
 /// Splits a request into its message and its caller.
