@@ -20,15 +20,9 @@ struct Arguments {
     /// Address of Spark Connect.
     #[arg(long, default_value = "127.0.0.1:0")]
     listen: SocketAddr,
-    /// Address of the control port.
-    #[arg(long, default_value = "127.0.0.1:0")]
-    control: SocketAddr,
     /// Settings as a JSON object; the others have Spark's defaults.
     #[arg(long, default_value = "{}")]
     settings: String,
-    /// Seed for all ids that the stub creates.
-    #[arg(long, default_value_t = 1)]
-    seed: u64,
 }
 
 #[tokio::main]
@@ -39,15 +33,11 @@ async fn main() -> anyhow::Result<()> {
     let listener = TcpListener::bind(arguments.listen)
         .await
         .with_context(|| format!("cannot listen on {}", arguments.listen))?;
-    let control = TcpListener::bind(arguments.control)
-        .await
-        .with_context(|| format!("cannot listen on {}", arguments.control))?;
-    let control_address = control.local_addr()?;
-    let stub = StubSpark::start_on(listener, settings, arguments.seed)?;
+    let control = TcpListener::bind("127.0.0.1:0").await?;
+    let stub = StubSpark::start_on(listener, settings)?;
     let ports = serde_json::json!({
         "spark": stub.connection_string(),
-        "spark_port": stub.address().port(),
-        "control_port": control_address.port(),
+        "control": format!("http://{}", control.local_addr()?),
     });
     let mut stdout = io::stdout();
     writeln!(stdout, "{ports}")?;

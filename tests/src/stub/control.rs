@@ -5,10 +5,10 @@
 //! | `GET /ledger` | every execution |
 //! | `GET /ledger/operations/{id}` | the executions of one operation |
 //! | `GET /ledger/speakers` | the nodes that called for each session, in order |
-//! | `GET /state` | incarnation, open sessions, settings, network mode |
+//! | `GET /pushed` | the state that Libra has pushed to its plug-in |
 //! | `PATCH /settings` | changes the settings named in the body |
 //! | `POST /restart` | kills the driver |
-//! | `PUT /net` | `{"mode": "open" \| "refuse" \| "black_hole"}` |
+//! | `PUT /net` | `"open"`, `"refuse"` or `"black_hole"` |
 
 use std::io;
 use std::sync::Arc;
@@ -17,8 +17,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, patch, post, put};
 use axum::{Json, Router};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::net::TcpListener;
 
 use super::engine::Execution;
@@ -26,12 +25,6 @@ use super::net::Mode;
 use super::server::StubSpark;
 use super::shared::Shared;
 use super::speakers::Turn;
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NetRequest {
-    mode: Mode,
-}
 
 /// Serves the control port of a stub until the listener fails.
 ///
@@ -45,7 +38,7 @@ pub async fn serve(stub: &StubSpark, listener: TcpListener) -> io::Result<()> {
         .route("/ledger", get(ledger))
         .route("/ledger/operations/{id}", get(operation))
         .route("/ledger/speakers", get(speakers))
-        .route("/state", get(state))
+        .route("/pushed", get(pushed))
         .route("/settings", patch(settings))
         .route("/restart", post(restart))
         .route("/net", put(net))
@@ -71,46 +64,28 @@ async fn speakers(State(shared): State<Arc<Shared>>) -> Json<Vec<Turn>> {
     Json(shared.speakers.turns())
 }
 
-async fn state(State(shared): State<Arc<Shared>>) -> Json<Value> {
-    let mode = shared.net.mode();
-    Json(shared.with(|engine, _| {
-        let sessions: Vec<_> = engine
-            .open_sessions()
-            .into_iter()
-            .map(|(key, server_id)| {
-                json!({
-                    "user_id": key.user_id,
-                    "session_id": key.session_id,
-                    "server_side_session_id": server_id,
-                })
-            })
-            .collect();
-        json!({
-            "incarnation": engine.incarnation(),
-            "sessions": sessions,
-            "settings": engine.settings(),
-            "pushed": engine.pushed_state(),
-            "net": mode,
-        })
-    }))
+async fn pushed(State(shared): State<Arc<Shared>>) -> Json<Value> {
+    Json(shared.with(|engine, _| engine.pushed_state().clone()))
 }
 
 async fn settings(
     State(shared): State<Arc<Shared>>,
-    Json(changes): Json<Value>,
-) -> Result<Json<Value>, (StatusCode, String)> {
-    match shared.change_settings(changes) {
-        Ok(settings) => Ok(Json(json!(settings))),
-        Err(reason) => Err((StatusCode::BAD_REQUEST, reason)),
-    }
+    Json(changes): Json<Map<String, Value>>,
+) -> Result<(), (StatusCode, String)> {
+    let changed = shared.with(|engine, now| {
+        let mut merged = json!(engine.settings());
+        for (name, value) in changes {
+            merged[name] = value;
+        }
+        serde_json::from_value(merged).map(|settings| engine.set_settings(now, settings))
+    });
+    changed.map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))
 }
 
-async fn restart(State(shared): State<Arc<Shared>>) -> StatusCode {
+async fn restart(State(shared): State<Arc<Shared>>) {
     shared.restart();
-    StatusCode::NO_CONTENT
 }
 
-async fn net(State(shared): State<Arc<Shared>>, Json(request): Json<NetRequest>) -> StatusCode {
-    shared.net.set_mode(request.mode);
-    StatusCode::NO_CONTENT
+async fn net(State(shared): State<Arc<Shared>>, Json(mode): Json<Mode>) {
+    shared.net.set_mode(mode);
 }

@@ -84,12 +84,6 @@ impl Net {
         self.state.send_modify(|state| state.mode = mode);
     }
 
-    /// State of the network.
-    #[must_use]
-    pub fn mode(&self) -> Mode {
-        self.state.borrow().mode
-    }
-
     /// Resets every connection.
     pub fn reset_connections(&self) {
         self.state.send_modify(|state| state.generation += 1);

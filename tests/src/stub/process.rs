@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -15,19 +16,17 @@ use tokio::process::{Child, Command};
 use super::engine::{Execution, Settings};
 use super::net::Mode;
 use super::speakers::Turn;
+use crate::harness::Api;
 
 /// Time limit for the process to be ready.
 const READY_WITHIN: Duration = Duration::from_secs(60);
-/// Request timeout of the control port.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
 /// A running `stub-spark`.
 #[derive(Debug)]
 pub struct StubProcess {
-    child: Child,
+    _child: Child,
     spark: String,
-    control: String,
-    http: reqwest::Client,
+    control: Api,
 }
 
 impl StubProcess {
@@ -67,18 +66,11 @@ impl StubProcess {
             .context("the stub ended at once")?;
         let ports: Value = serde_json::from_str(&line)?;
         let spark = ports["spark"].as_str().context("no address")?;
-        let port = ports["control_port"].as_u64().context("no control port")?;
-        // Another client of this process may have installed it already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .timeout(ANSWER_WITHIN)
-            .build()?;
+        let control = ports["control"].as_str().context("no control port")?;
         Ok(Self {
-            child,
+            _child: child,
             spark: spark.to_owned(),
-            control: format!("http://127.0.0.1:{port}"),
-            http,
+            control: Api::new(control)?,
         })
     }
 
@@ -113,12 +105,12 @@ impl StubProcess {
         self.get("/ledger/speakers").await
     }
 
-    /// Incarnation, sessions, settings and network mode, as JSON.
+    /// The state that Libra has pushed to its plug-in; null if there is none.
     ///
     /// # Errors
     /// If the control port does not respond.
-    pub async fn state(&self) -> Result<Value> {
-        self.get("/state").await
+    pub async fn pushed_state(&self) -> Result<Value> {
+        self.get("/pushed").await
     }
 
     /// Changes the settings named in a JSON object.
@@ -126,8 +118,7 @@ impl StubProcess {
     /// # Errors
     /// If the control port does not respond, or a setting is invalid.
     pub async fn configure(&self, changes: Value) -> Result<()> {
-        let url = format!("{}/settings", self.control);
-        send(self.http.patch(url).json(&changes)).await
+        self.send(Method::PATCH, "/settings", changes).await
     }
 
     /// Kills the driver. It is back after `restart_ms` without its state.
@@ -135,7 +126,7 @@ impl StubProcess {
     /// # Errors
     /// If the control port does not respond.
     pub async fn restart_driver(&self) -> Result<()> {
-        send(self.http.post(format!("{}/restart", self.control))).await
+        self.send(Method::POST, "/restart", Value::Null).await
     }
 
     /// Sets the state of the network.
@@ -143,32 +134,16 @@ impl StubProcess {
     /// # Errors
     /// If the control port does not respond.
     pub async fn set_net(&self, mode: Mode) -> Result<()> {
-        let url = format!("{}/net", self.control);
-        send(self.http.put(url).json(&json!({ "mode": mode }))).await
-    }
-
-    /// Ends the process by closing its standard input.
-    ///
-    /// # Errors
-    /// If it does not end by itself.
-    pub async fn end(mut self) -> Result<()> {
-        drop(self.child.stdin.take());
-        let ended = tokio::time::timeout(ANSWER_WITHIN, self.child.wait()).await;
-        ended.context("the stub does not end")??;
-        Ok(())
+        self.send(Method::PUT, "/net", json!(mode)).await
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
-        let response = self
-            .http
-            .get(format!("{}{path}", self.control))
-            .send()
-            .await?;
-        Ok(response.error_for_status()?.json().await?)
+        self.control.get(path).await?.json(&[200])
     }
-}
 
-async fn send(request: reqwest::RequestBuilder) -> Result<()> {
-    request.send().await?.error_for_status()?;
-    Ok(())
+    async fn send(&self, method: Method, path: &str, body: Value) -> Result<()> {
+        let request = self.control.request(method, path).json(&body);
+        self.control.send(request).await?.expect(&[200])?;
+        Ok(())
+    }
 }

@@ -36,19 +36,19 @@ impl StubSpark {
     /// # Errors
     /// If no port can be bound.
     pub async fn start(settings: Settings) -> io::Result<Self> {
-        Self::start_on(TcpListener::bind("127.0.0.1:0").await?, settings, 1)
+        Self::start_on(TcpListener::bind("127.0.0.1:0").await?, settings)
     }
 
-    /// Starts on a listener. `seed` determines all generated ids.
+    /// Starts on a listener.
     ///
     /// # Errors
     /// If the listener has no address.
-    pub fn start_on(listener: TcpListener, settings: Settings, seed: u64) -> io::Result<Self> {
+    pub fn start_on(listener: TcpListener, settings: Settings) -> io::Result<Self> {
         let address = listener.local_addr()?;
-        Ok(Self::start_over(listener, address, settings, seed))
+        Ok(Self::start_over(listener, address, settings, 1))
     }
 
-    /// Starts on a listener at this address, for example of a simulated network.
+    /// Starts on a listener at this address, for example of a simulated network. `seed` determines all generated ids.
     pub fn start_over(
         listener: impl Listener,
         address: SocketAddr,

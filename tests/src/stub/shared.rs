@@ -122,18 +122,4 @@ impl Shared {
     pub(super) fn restart(&self) {
         self.with(|engine, now| engine.restart(now));
     }
-
-    /// Changes the settings named in a JSON object.
-    pub(super) fn change_settings(&self, changes: serde_json::Value) -> Result<Settings, String> {
-        self.with(|engine, now| {
-            let mut merged = serde_json::to_value(engine.settings()).map_err(|e| e.to_string())?;
-            let (Some(all), Some(changed)) = (merged.as_object_mut(), changes.as_object()) else {
-                return Err("settings must be a JSON object".to_owned());
-            };
-            all.extend(changed.clone());
-            let settings: Settings = serde_json::from_value(merged).map_err(|e| e.to_string())?;
-            engine.set_settings(now, settings.clone());
-            Ok(settings)
-        })
-    }
 }

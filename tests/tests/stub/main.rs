@@ -11,7 +11,6 @@ mod flood;
 mod livy;
 mod nginx;
 mod pools;
-mod process;
 mod readers;
 mod recovery;
 mod security;

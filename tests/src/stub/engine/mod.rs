@@ -152,15 +152,6 @@ impl Engine {
         std::mem::take(&mut self.effects)
     }
 
-    /// Open sessions with their server-side ids.
-    #[must_use]
-    pub fn open_sessions(&self) -> Vec<(SessionKey, String)> {
-        self.sessions
-            .iter()
-            .map(|(key, session)| (key.clone(), session.server_id.clone()))
-            .collect()
-    }
-
     fn mint_no(&mut self) -> u64 {
         let no = self.next_no;
         self.next_no += 1;

@@ -32,10 +32,6 @@ async fn stub_with_plug_in() -> Result<Arc<StubProcess>> {
     Ok(stub)
 }
 
-async fn pushed(stub: &StubProcess) -> Result<Value> {
-    Ok(stub.state().await?["pushed"].clone())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_statement_runs_only_with_the_present_pools() -> Result<()> {
     let stub = stub_with_plug_in().await?;
@@ -44,7 +40,7 @@ async fn a_statement_runs_only_with_the_present_pools() -> Result<()> {
     let pushed_after_statement = async || {
         let ended = api.run("default", &sql("rows=1"), TIME_LIMIT).await?;
         assert_succeeded(&ended);
-        pushed(&stub).await
+        stub.pushed_state().await
     };
     let first = pushed_after_statement().await?;
     assert_eq!(first["pools"][0]["name"], "default");
@@ -152,7 +148,7 @@ async fn a_client_cannot_speak_to_the_plug_in() -> Result<()> {
     }
     // If Spark got the client's revision, it would refuse this statement.
     ensure!(client.execute().await? > 0);
-    let pushed = pushed(&stub).await?;
+    let pushed = stub.pushed_state().await?;
     assert_eq!(pushed["pools"][0]["name"], "default", "{pushed}");
     Ok(())
 }
