@@ -5,12 +5,9 @@
 
 use std::sync::Arc;
 
-use arrow_array::{
-    ArrayRef, BooleanArray, Int32Array, Int64Array, NullArray, RecordBatch, RecordBatchOptions,
-    StringArray,
-};
+use arrow_array::{ArrayRef, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray};
 use arrow_ipc::writer::StreamWriter;
-use arrow_schema::{ArrowError, DataType, Field, Schema};
+use arrow_schema::{ArrowError, Field, Schema};
 use bytes::Bytes;
 use libra_proto::spark;
 
@@ -23,10 +20,6 @@ pub enum Content {
     Long(i64),
     /// The same STRING in every row.
     Text(String),
-    /// The same BOOLEAN in every row.
-    Boolean(bool),
-    /// NULL, of type VOID.
-    Null,
     /// BIGINT: `start + step * row`.
     Sequence {
         /// Value of row 0.
@@ -88,7 +81,7 @@ impl Table {
             .map(|column| spark::data_type::StructField {
                 name: column.name.clone(),
                 data_type: column.content.spark_type().to_nested(),
-                nullable: column.content == Content::Null,
+                nullable: false,
                 metadata: None,
             })
             .collect();
@@ -104,20 +97,13 @@ impl Table {
     /// # Errors
     /// If Arrow cannot write the batch, which does not happen with these types.
     pub fn render(&self, start: u64, rows: u64) -> Result<Bytes, ArrowError> {
-        let fields: Vec<Field> = self
-            .columns
-            .iter()
-            .map(|column| {
-                let nullable = column.content == Content::Null;
-                Field::new(&column.name, column.content.arrow_type(), nullable)
-            })
-            .collect();
+        let (mut fields, mut arrays) = (Vec::new(), Vec::new());
+        for column in &self.columns {
+            let array = column.content.array(start, rows);
+            fields.push(Field::new(&column.name, array.data_type().clone(), false));
+            arrays.push(array);
+        }
         let schema = Arc::new(Schema::new(fields));
-        let arrays = self
-            .columns
-            .iter()
-            .map(|column| column.content.array(start, rows))
-            .collect();
         let count = usize::try_from(rows).unwrap_or(usize::MAX);
         let options = RecordBatchOptions::new().with_row_count(Some(count));
         let batch = RecordBatch::try_new_with_options(schema.clone(), arrays, &options)?;
@@ -128,26 +114,14 @@ impl Table {
 }
 
 impl Content {
-    fn arrow_type(&self) -> DataType {
-        match self {
-            Self::Int(_) => DataType::Int32,
-            Self::Long(_) | Self::Sequence { .. } => DataType::Int64,
-            Self::Text(_) => DataType::Utf8,
-            Self::Boolean(_) => DataType::Boolean,
-            Self::Null => DataType::Null,
-        }
-    }
-
     fn spark_type(&self) -> spark::DataType {
-        use spark::data_type::{Boolean, Integer, Kind, Long, Null, String as Text};
+        use spark::data_type::{Integer, Kind, Long, String as Text};
         let kind = match self {
             Self::Int(_) => Kind::Integer(Integer {}),
             Self::Long(_) | Self::Sequence { .. } => Kind::Long(Long {}),
             Self::Text(_) => Kind::String(Text {
                 collation: String::new(),
             }),
-            Self::Boolean(_) => Kind::Boolean(Boolean {}),
-            Self::Null => Kind::Null(Null {}),
         };
         spark::DataType { kind: Some(kind) }
     }
@@ -160,8 +134,6 @@ impl Content {
             Self::Text(value) => Arc::new(StringArray::from_iter_values(std::iter::repeat_n(
                 value, count,
             ))),
-            Self::Boolean(value) => Arc::new(BooleanArray::from(vec![*value; count])),
-            Self::Null => Arc::new(NullArray::new(count)),
             Self::Sequence { start: first, step } => {
                 let row = |row: u64| {
                     let row = i64::try_from(row).unwrap_or(i64::MAX);
@@ -170,38 +142,5 @@ impl Content {
                 Arc::new(Int64Array::from_iter_values((start..start + rows).map(row)))
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use arrow_ipc::reader::StreamReader;
-
-    use super::{Column, Content, Table};
-
-    fn table() -> Table {
-        let columns = vec![
-            Column::new("id", Content::Sequence { start: 5, step: 2 }),
-            Column::new("v", Content::Text("xx".into())),
-            Column::new("n", Content::Null),
-        ];
-        Table::new(columns, 100)
-    }
-
-    #[test]
-    fn a_batch_is_a_whole_ipc_stream() {
-        let bytes = table().render(10, 3).unwrap();
-        let mut reader = StreamReader::try_new(bytes.as_ref(), None).unwrap();
-        let batch = reader.next().unwrap().unwrap();
-        assert!(reader.next().is_none());
-        let ids =
-            arrow_array::cast::as_primitive_array::<arrow_array::types::Int64Type>(batch.column(0));
-        assert_eq!(ids.values(), &[25, 27, 29]);
-    }
-
-    #[test]
-    fn the_length_of_a_batch_depends_on_its_row_count_alone() {
-        let length = |start| table().render(start, 10).unwrap().len();
-        assert_eq!(length(0), length(90));
     }
 }

@@ -128,12 +128,6 @@ impl StubSpark {
         self.shared.restart();
     }
 
-    /// Number of the driver process, from 1.
-    #[must_use]
-    pub fn incarnation(&self) -> u64 {
-        self.shared.with(|engine, _| engine.incarnation())
-    }
-
     /// Changes the settings.
     pub fn configure(&self, change: impl FnOnce(&mut Settings)) {
         self.shared.with(|engine, now| {

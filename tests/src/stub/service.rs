@@ -318,7 +318,7 @@ impl SparkConnectService for Service {
         let caller = caller(request.user_context, request.session_id.clone(), None);
         let server_side_session_id = self
             .call(Method::ReleaseSession, move |engine, now| {
-                Ok(engine.release_session(now, &caller, request.allow_reconnect))
+                Ok(engine.release_session(now, &caller))
             })
             .await?;
         Ok(Response::new(ReleaseSessionResponse {

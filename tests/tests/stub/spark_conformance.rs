@@ -30,10 +30,6 @@ async fn servers_that_forget_or_run_twice_are_found_out() {
     let servers = [
         (Profile::Spark40, "a poisoned id never runs: "),
         (
-            Profile::Spark35,
-            "the same id and plan again is a reattach, nothing runs twice: ",
-        ),
-        (
             Profile::Sail,
             "an operation outlives the channel that sent it: ",
         ),

@@ -314,12 +314,12 @@ impl Probe {
     }
 
     /// `ReleaseSession`. Returns the server-side id of the session.
-    pub async fn close(&self, allow_reconnect: bool) -> Result<String, Failure> {
+    pub async fn close(&self) -> Result<String, Failure> {
         let request = spark::ReleaseSessionRequest {
             session_id: self.session.clone(),
             user_context: self.user(),
             client_type: None,
-            allow_reconnect,
+            allow_reconnect: false,
         };
         let response = self.client.clone().release_session(request).await?;
         Ok(response.into_inner().server_side_session_id)

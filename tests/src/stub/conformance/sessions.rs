@@ -16,7 +16,6 @@ pub(super) const SCENARIOS: &[Scenario] = scenarios! {
     wrong_observed_id_makes_session: "a wrong observed id makes an unknown session, then is refused",
     not_made_by_all: "reattach, release and status do not make a session",
     closed_for_good: "a released session is closed for good, and what ran in it is cut off",
-    reconnect: "a session released with allow_reconnect can be made anew",
     no_uuid: "an id that is no UUID is refused",
 };
 
@@ -147,7 +146,7 @@ async fn closed_for_good(target: &Target) -> Result<()> {
     let sql = Marker::new().sleeping(UNTIL_STOPPED);
     let mut running = probe.execute(&operation, &sql).await;
     running.first().await?;
-    ensure!(probe.close(false).await? == server_id, "another id");
+    ensure!(probe.close().await? == server_id, "another id");
     let cut = ["INVALID_CURSOR.DISCONNECTED", "OPERATION_CANCELED"];
     failed_either(&running.rest().await, cut)?;
     failed(
@@ -160,19 +159,10 @@ async fn closed_for_good(target: &Target) -> Result<()> {
     refused(probe.interrupt(&operation).await, closed)?;
     refused(probe.observing(&server_id).get("x").await, closed)?;
     ensure!(
-        probe.close(false).await?.is_empty(),
+        probe.close().await?.is_empty(),
         "releasing twice is no error"
     );
     Ok(())
-}
-
-async fn reconnect(target: &Target) -> Result<()> {
-    let probe = target.probe().await?;
-    let server_id = probe.server_id().await?;
-    probe.close(true).await?;
-    ensure!(probe.server_id().await? != server_id, "the same session");
-    let old = probe.observing(&server_id);
-    refused(old.spark_version().await, "INVALID_HANDLE.SESSION_CHANGED")
 }
 
 async fn no_uuid(target: &Target) -> Result<()> {

@@ -16,11 +16,6 @@ const ANALYSIS: &[&str] = &[
     "org.apache.spark.sql.catalyst.ExtendedAnalysisException",
     "org.apache.spark.sql.AnalysisException",
 ];
-const ARITHMETIC: &[&str] = &[
-    "org.apache.spark.SparkArithmeticException",
-    "java.lang.ArithmeticException",
-    "java.lang.RuntimeException",
-];
 const RUNTIME: &[&str] = &[
     "org.apache.spark.SparkRuntimeException",
     "java.lang.RuntimeException",
@@ -78,28 +73,15 @@ impl SparkError {
     }
 
     pub(super) fn handle(sub_class: &str, handle: &str) -> Self {
-        let (text, state) = match sub_class {
-            "OPERATION_ALREADY_EXISTS" => ("Operation already exists.", "HY000"),
-            "OPERATION_ABANDONED" => (
-                "Operation was considered abandoned because of inactivity and removed.",
-                "HY000",
-            ),
-            "OPERATION_NOT_FOUND" => ("Operation not found.", "HY000"),
-            "SESSION_NOT_FOUND" => ("Session not found.", "08003"),
-            "SESSION_CLOSED" => ("Session was closed.", "08003"),
-            "SESSION_CHANGED" => (
-                "The existing Spark server driver instance has restarted. Please reconnect.",
-                "08003",
-            ),
-            _ => (
-                "Handle must be an UUID string of the format '00112233-4455-6677-8899-aabbccddeeff'",
-                "HY000",
-            ),
+        let state = if sub_class.starts_with("SESSION_") {
+            "08003"
+        } else {
+            "HY000"
         };
         Self::of(
             SQL,
             &format!("INVALID_HANDLE.{sub_class}"),
-            &format!("The handle {handle} is invalid. {text}"),
+            &format!("The handle {handle} is invalid."),
             state,
             &[("handle", handle)],
         )
@@ -131,7 +113,6 @@ impl SparkError {
             "POSITION_NOT_FOUND",
             &format!("The cursor position id {response_id} is not found."),
         )
-        .with("responseId", response_id)
     }
 
     pub(super) fn position_not_available(response_id: &str, index: usize) -> Self {
@@ -141,8 +122,6 @@ impl SparkError {
                 "The cursor position id {response_id} is no longer available at index {index}."
             ),
         )
-        .with("responseId", response_id)
-        .with("index", &index.to_string())
     }
 
     pub(super) fn operation_canceled() -> Self {
@@ -165,28 +144,25 @@ impl SparkError {
         )
     }
 
-    pub(super) fn parse(near: &str, hint: &str, sql: &str, position: usize) -> Self {
-        let mut error = Self::of(
+    pub(super) fn parse(near: &str) -> Self {
+        let text = format!("Syntax error at or near {near}.");
+        Self::of(
             PARSE,
             "PARSE_SYNTAX_ERROR",
-            &format!("Syntax error at or near {near}{hint}."),
+            &text,
             "42601",
-            &[("error", near), ("hint", hint)],
-        );
-        error.point_at(sql, position);
-        error
+            &[("error", near)],
+        )
     }
 
-    pub(super) fn empty_statement(sql: &str) -> Self {
-        let mut error = Self::of(
+    pub(super) fn empty_statement() -> Self {
+        Self::of(
             PARSE,
             "PARSE_EMPTY_STATEMENT",
-            "Syntax error, unexpected empty statement.",
+            "The statement is empty.",
             "42617",
             &[],
-        );
-        error.point_at(sql, 0);
-        error
+        )
     }
 
     pub(super) fn table_not_found(name: &str, sql: &str) -> Self {
@@ -201,21 +177,12 @@ impl SparkError {
             "42P01",
             &[("relationName", &quoted)],
         );
-        error.parts().context = context(sql, name);
+        Arc::make_mut(&mut error.0).context = context(sql, name);
         error
     }
 
-    pub(super) fn divide_by_zero(sql: &str, fragment: &str) -> Self {
-        let mut error = Self::of(
-            ARITHMETIC,
-            "DIVIDE_BY_ZERO",
-            "Division by zero. Use `try_divide` to tolerate divisor being 0 and return NULL \
-             instead. If necessary set \"spark.sql.ansi.enabled\" to \"false\" to bypass this error.",
-            "22012",
-            &[("config", "\"spark.sql.ansi.enabled\"")],
-        );
-        error.parts().context = context(sql, fragment);
-        error
+    pub(super) fn divide_by_zero() -> Self {
+        Self::new("DIVIDE_BY_ZERO", "Division by zero.", "22012")
     }
 
     pub(super) fn user_raised(text: &str) -> Self {
@@ -241,20 +208,12 @@ impl SparkError {
     }
 
     pub(super) fn cannot_modify(key: &str, is_static: bool) -> Self {
-        let (class, text) = if is_static {
-            (
-                "CANNOT_MODIFY_STATIC_CONFIG",
-                format!("Cannot modify the value of the static Spark config: \"{key}\"."),
-            )
+        let class = if is_static {
+            "CANNOT_MODIFY_STATIC_CONFIG"
         } else {
-            (
-                "CANNOT_MODIFY_CONFIG",
-                format!(
-                    "Cannot modify the value of the Spark config: \"{key}\".\nSee also \
-                     'https://spark.apache.org/docs/latest/sql-migration-guide.html#ddl-statements'."
-                ),
-            )
+            "CANNOT_MODIFY_CONFIG"
         };
+        let text = format!("Cannot modify the value of the Spark config: \"{key}\".");
         Self::of(ANALYSIS, class, &text, "46110", &[("key", key)])
     }
 
@@ -299,24 +258,6 @@ impl SparkError {
                 .collect(),
             context: None,
         }))
-    }
-
-    fn parts(&mut self) -> &mut ErrorParts {
-        Arc::make_mut(&mut self.0)
-    }
-
-    fn with(mut self, name: &str, value: &str) -> Self {
-        self.parts().parameters.insert(name.into(), value.into());
-        self
-    }
-
-    /// Appends the statement with a pointer to the error position, as Spark's parser does.
-    fn point_at(&mut self, sql: &str, position: usize) {
-        let dashes = "-".repeat(position);
-        self.parts().message = format!(
-            "\n{} (line 1, pos {position})\n\n== SQL ==\n{sql}\n{dashes}^^^\n",
-            self.message
-        );
     }
 }
 

@@ -65,13 +65,13 @@ impl Engine {
                 .operations
                 .get(&no)
                 .is_some_and(|operation| operation.request.plan == request.code);
-            if !same || !self.settings.profile.reattaches_same_plan() {
+            if !same {
                 let error = SparkError::handle("OPERATION_ALREADY_EXISTS", &id);
                 return Err(self.fail(&key, error));
             }
             return self.reattach_to(now, &key, no, None);
         }
-        if self.tombstones.contains(&key, &id) || self.final_state(now, &key, &id).is_some() {
+        if self.has_tombstone(&key, &id) || self.final_state(now, &key, &id).is_some() {
             return Err(self.fail(&key, SparkError::handle("OPERATION_ABANDONED", &id)));
         }
         self.run(now, key, id, request)
@@ -112,8 +112,7 @@ impl Engine {
             tags: request.tags,
         };
         let seed = self.mint_random();
-        let buffer = self.settings.retry_buffer_bytes;
-        let operation = Operation::new(made, now, seed, buffer);
+        let operation = Operation::new(made, now, seed);
         self.operations.insert(no, operation);
         self.agenda
             .insert((now, ScheduledEvent::OperationStarts(no)));
@@ -178,7 +177,7 @@ impl Engine {
         match self.find(&key, operation_id) {
             Some(no) => self.reattach_to(now, &key, no, last_response_id),
             None => {
-                let known = self.tombstones.contains(&key, operation_id);
+                let known = self.has_tombstone(&key, operation_id);
                 let sub_class = if known {
                     "OPERATION_ABANDONED"
                 } else {
@@ -227,6 +226,12 @@ impl Engine {
             script: operation.request.script.clone(),
             chunk_bytes: operation.request.chunk_bytes.unwrap_or(u64::MAX),
         })
+    }
+
+    fn has_tombstone(&self, key: &SessionKey, id: &str) -> bool {
+        self.tombstones
+            .iter()
+            .any(|(session, known)| known == id && session == key)
     }
 
     pub(super) fn find(&self, key: &SessionKey, id: &str) -> Option<OperationNo> {

@@ -27,8 +27,6 @@ pub enum Outcome {
 pub struct Written {
     /// Number of rows.
     pub rows: u64,
-    /// Time of the commit, in ms.
-    pub at_ms: Millis,
 }
 
 /// One execution of a statement.
@@ -36,8 +34,6 @@ pub struct Written {
 pub struct Execution {
     /// Number of the driver process, from 1.
     pub incarnation: u64,
-    /// User of the Spark session.
-    pub user_id: String,
     /// Client-side id of the Spark session.
     pub session_id: String,
     /// The operation's id.
@@ -123,9 +119,9 @@ impl Ledger {
     }
 
     /// Records the commit of a command.
-    pub(super) fn write(&mut self, index: Option<usize>, now: Millis, rows: u64) {
+    pub(super) fn write(&mut self, index: Option<usize>, rows: u64) {
         if let Some(execution) = index.and_then(|index| self.executions.get_mut(index)) {
-            execution.written = Some(Written { rows, at_ms: now });
+            execution.written = Some(Written { rows });
         }
     }
 

@@ -1,41 +1,14 @@
 //! Scheduled events: statements end, streams time out, unused operations and sessions are removed,
 //! the driver dies.
 
-use std::collections::{BTreeSet, VecDeque};
-
 use serde_json::Value;
 
 use super::operation::Operation;
 use super::session::Memory;
 use super::{
     Effect, Ending, Engine, Execution, Millis, OperationNo, OperationState, Outcome, RpcError,
-    ScheduledEvent, SessionKey,
+    ScheduledEvent,
 };
-
-/// Ids of abandoned operations. The oldest are dropped first.
-#[derive(Debug, Default)]
-pub(super) struct Tombstones {
-    order: VecDeque<(SessionKey, String)>,
-    known: BTreeSet<(SessionKey, String)>,
-}
-
-impl Tombstones {
-    pub(super) fn contains(&self, session: &SessionKey, id: &str) -> bool {
-        !self.known.is_empty() && self.known.contains(&(session.clone(), id.to_owned()))
-    }
-
-    fn bury(&mut self, session: &SessionKey, id: &str, most: usize) {
-        let key = (session.clone(), id.to_owned());
-        if self.known.insert(key.clone()) {
-            self.order.push_back(key);
-        }
-        while self.order.len() > most {
-            if let Some(oldest) = self.order.pop_front() {
-                self.known.remove(&oldest);
-            }
-        }
-    }
-}
 
 /// The future events of a running operation: its commit, if any, and its end.
 fn future_events(
@@ -84,7 +57,6 @@ impl Engine {
         }
         operation.execution = Some(self.ledger.begin(Execution {
             incarnation: self.incarnation,
-            user_id: operation.request.session.user_id.clone(),
             session_id: operation.request.session.session_id.clone(),
             operation_id: operation.request.id.clone(),
             code: operation.request.plan.to_string(),
@@ -111,7 +83,7 @@ impl Engine {
         if let Some(table) = &writes.table {
             *self.tables.entry(table.clone()).or_default() += writes.rows;
         }
-        self.ledger.write(operation.execution, now, writes.rows);
+        self.ledger.write(operation.execution, writes.rows);
     }
 
     fn operation_ends(&mut self, now: Millis, no: OperationNo) {
@@ -131,7 +103,6 @@ impl Engine {
                 operation.finish(now, Some(error.clone()));
                 Outcome::Failed
             }
-            Ending::DriverDies => return self.restart(now),
             Ending::Never => return,
         };
         self.ledger.end(operation.execution, now, outcome);
@@ -192,7 +163,10 @@ impl Engine {
         };
         let (key, id) = (operation.request.session, operation.request.id);
         if abandoned && self.settings.profile.keeps_operations() {
-            self.tombstones.bury(&key, &id, self.settings.tombstones);
+            self.tombstones.push_back((key.clone(), id.clone()));
+            if self.tombstones.len() > self.settings.tombstones {
+                self.tombstones.pop_front();
+            }
         }
         let Some(session) = self.sessions.get_mut(&key) else {
             return;
@@ -231,7 +205,7 @@ impl Engine {
             .map(|(key, _)| key.clone())
             .collect();
         for key in idle {
-            self.close_session(now, &key, false);
+            self.close_session(now, &key);
         }
         for session in self.sessions.values_mut() {
             session.memory.retain(|_, memory| memory.expires > now);
@@ -252,7 +226,7 @@ impl Engine {
         self.sessions.clear();
         self.closed_sessions.clear();
         self.operations.clear();
-        self.tombstones = Tombstones::default();
+        self.tombstones.clear();
         self.agenda.clear();
         self.tables = self.settings.tables();
         self.pushed_state = Value::Null;

@@ -43,7 +43,6 @@ pub use settings::{Profile, Settings};
 pub use sql::{ReadTable, Statement, compile};
 pub use stream::Step;
 
-use maintenance::Tombstones;
 use operation::Operation;
 use session::Session;
 use stream::Stream;
@@ -81,9 +80,10 @@ pub struct Engine {
     next_no: u64,
     random: u64,
     sessions: BTreeMap<SessionKey, Session>,
-    closed_sessions: VecDeque<SessionKey>,
+    closed_sessions: BTreeSet<SessionKey>,
     operations: BTreeMap<OperationNo, Operation>,
-    tombstones: Tombstones,
+    /// Ids of abandoned operations, the oldest first.
+    tombstones: VecDeque<(SessionKey, String)>,
     streams: BTreeMap<StreamId, Stream>,
     /// Tables with their rows.
     tables: BTreeMap<String, u64>,
@@ -105,9 +105,9 @@ impl Engine {
             next_no: 1,
             random: seed,
             sessions: BTreeMap::new(),
-            closed_sessions: VecDeque::new(),
+            closed_sessions: BTreeSet::new(),
             operations: BTreeMap::new(),
-            tombstones: Tombstones::default(),
+            tombstones: VecDeque::new(),
             streams: BTreeMap::new(),
             tables,
             agenda: BTreeSet::new(),
@@ -117,12 +117,6 @@ impl Engine {
         };
         engine.schedule_maintenance(0);
         engine
-    }
-
-    /// Number of the driver process, from 1.
-    #[must_use]
-    pub fn incarnation(&self) -> u64 {
-        self.incarnation
     }
 
     /// Current settings.

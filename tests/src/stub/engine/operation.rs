@@ -6,6 +6,8 @@ use super::{Kind, Millis, OperationState, Script, SessionKey, SparkError, Stream
 
 /// Size of a response without its payload, in bytes: four ids and framing.
 const RESPONSE_OVERHEAD: u64 = 154;
+/// `spark.connect.execute.reattachable.observerRetryBufferSize`.
+const RETRY_BUFFER_BYTES: u64 = 10 << 20;
 
 /// Result of reading the response at an index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,17 +56,11 @@ pub(super) struct Operation {
     produced: Vec<Produced>,
     /// Index of the first response that can still be read.
     released: usize,
-    buffer_bytes: u64,
 }
 
 impl Operation {
-    pub(super) fn new(request: Request, started: Millis, seed: u64, buffer_bytes: u64) -> Self {
+    pub(super) fn new(request: Request, started: Millis, seed: u64) -> Self {
         Self {
-            buffer_bytes: if request.reattachable {
-                buffer_bytes
-            } else {
-                0
-            },
             request,
             started,
             execution: None,
@@ -192,7 +188,7 @@ impl Operation {
 
     /// Keeps as few responses before this point as are needed to fill the retry buffer.
     fn trim_retry_buffer(&mut self, bytes_before: u64) {
-        let Some(limit) = bytes_before.checked_sub(self.buffer_bytes) else {
+        let Some(limit) = bytes_before.checked_sub(RETRY_BUFFER_BYTES) else {
             return;
         };
         let first = self

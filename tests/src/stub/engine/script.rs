@@ -18,8 +18,6 @@ pub enum Ending {
     Success,
     /// The statement fails after its rows.
     Failure(SparkError),
-    /// The driver dies.
-    DriverDies,
     /// The statement runs until it is interrupted.
     Never,
 }
@@ -213,9 +211,7 @@ impl Script {
     pub(super) fn commit_at(&self) -> Option<Millis> {
         self.writes.as_ref()?;
         match self.ending {
-            Ending::Success | Ending::DriverDies => {
-                Some(self.plan_ms.saturating_add(self.delay_ms))
-            }
+            Ending::Success => Some(self.plan_ms.saturating_add(self.delay_ms)),
             Ending::Failure(_) | Ending::Never => None,
         }
     }
@@ -232,9 +228,7 @@ impl Script {
     pub(super) fn end_at(&self) -> Option<Millis> {
         match self.ending {
             Ending::Never => None,
-            Ending::Success | Ending::Failure(_) | Ending::DriverDies => {
-                Some(self.batch_at(self.batches.len()))
-            }
+            Ending::Success | Ending::Failure(_) => Some(self.batch_at(self.batches.len())),
         }
     }
 }

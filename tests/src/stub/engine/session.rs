@@ -183,21 +183,16 @@ impl Engine {
 
     /// `ReleaseSession`, which never fails. Returns the server-side id. Empty if there was no such
     /// session.
-    pub fn release_session(
-        &mut self,
-        now: Millis,
-        caller: &Caller,
-        allow_reconnect: bool,
-    ) -> String {
+    pub fn release_session(&mut self, now: Millis, caller: &Caller) -> String {
         self.advance(now);
         let key = caller.key();
         let server_id = self.server_id(&key);
-        self.close_session(now, &key, allow_reconnect);
+        self.close_session(now, &key);
         server_id
     }
 
     /// Closes a session and cancels its operations.
-    pub(super) fn close_session(&mut self, now: Millis, key: &SessionKey, allow_reconnect: bool) {
+    pub(super) fn close_session(&mut self, now: Millis, key: &SessionKey) {
         let Some(session) = self.sessions.get(key) else {
             return;
         };
@@ -206,11 +201,6 @@ impl Engine {
             self.remove_operation(now, no, true);
         }
         self.sessions.remove(key);
-        if !allow_reconnect {
-            if self.closed_sessions.len() >= self.settings.closed_sessions {
-                self.closed_sessions.pop_front();
-            }
-            self.closed_sessions.push_back(key.clone());
-        }
+        self.closed_sessions.insert(key.clone());
     }
 }

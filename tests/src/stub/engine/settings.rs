@@ -9,20 +9,13 @@ use super::Millis;
 
 /// The server that the stub simulates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
 pub enum Profile {
     /// Spark 4.2 and later: remembers ended operations, answers `GetStatus`.
-    #[serde(rename = "spark_4_3")]
     Spark43,
     /// Spark 4.1: remembers ended operations, has no `GetStatus`.
-    #[serde(rename = "spark_4_1")]
     Spark41,
     /// Spark 4.0: forgets released operations, so their ids can run again.
-    #[serde(rename = "spark_4_0")]
     Spark40,
-    /// Spark 3.5: like 4.0, but refuses the id of an existing operation even with the same plan.
-    #[serde(rename = "spark_3_5")]
-    Spark35,
     /// An engine like Sail: runs a repeated id again, and drops an operation when its client
     /// disconnects.
     Sail,
@@ -47,12 +40,6 @@ impl Profile {
         matches!(self, Self::Spark43)
     }
 
-    /// Whether `ExecutePlan` with the id and plan of an existing operation reattaches to it.
-    #[must_use]
-    pub fn reattaches_same_plan(self) -> bool {
-        matches!(self, Self::Spark43 | Self::Spark41 | Self::Spark40)
-    }
-
     /// Whether operations outlive their clients and can be found by id.
     #[must_use]
     pub fn keeps_operations(self) -> bool {
@@ -75,8 +62,6 @@ pub struct Settings {
     pub sender_max_stream_ms: Millis,
     /// `spark.connect.execute.reattachable.senderMaxStreamSize`, bytes.
     pub sender_max_stream_bytes: u64,
-    /// `spark.connect.execute.reattachable.observerRetryBufferSize`, bytes.
-    pub retry_buffer_bytes: u64,
     /// `spark.connect.execute.manager.detachedTimeout`, ms.
     pub detached_timeout_ms: Millis,
     /// `spark.connect.{execute,session}.manager.maintenanceInterval`, ms.
@@ -87,8 +72,6 @@ pub struct Settings {
     pub operation_memory_ms: Millis,
     /// `spark.connect.execute.manager.abandonedTombstonesSize`, operations.
     pub tombstones: usize,
-    /// `spark.connect.session.manager.closedSessionsTombstonesSize`, sessions.
-    pub closed_sessions: usize,
     /// Result of `AnalyzePlan(spark_version)`.
     pub spark_version: String,
     /// Additional duration of every statement, in ms.
@@ -132,13 +115,11 @@ impl Default for Settings {
             progress_interval_ms: 2_000,
             sender_max_stream_ms: 120_000,
             sender_max_stream_bytes: 1 << 30,
-            retry_buffer_bytes: 10 << 20,
             detached_timeout_ms: 300_000,
             maintenance_interval_ms: 30_000,
             session_timeout_ms: 3_600_000,
             operation_memory_ms: 1_800_000,
             tombstones: 10_000,
-            closed_sessions: 1_000,
             spark_version: "4.3.0".into(),
             statement_delay_ms: 0,
             restart_ms: 500,

@@ -23,7 +23,6 @@ fn forgetful(profile: Profile, tombstones: usize) -> Settings {
         Profile::Spark43 | Profile::Sail => "4.3.0",
         Profile::Spark41 => "4.1.0",
         Profile::Spark40 => "4.0.1",
-        Profile::Spark35 => "3.5.6",
     };
     Settings {
         profile,

@@ -1,4 +1,4 @@
-//! Statements with a directive for the stub: `/* stub: rows=… delay_ms=… error=… crash */`.
+//! Statements with a directive for the stub: `/* stub: rows=… delay_ms=… error=… */`.
 
 use super::super::{Ending, Millis, Script, SparkError};
 use crate::stub::rows::{Column, Content, Table};
@@ -15,12 +15,11 @@ struct Directive {
     answer_ms: Millis,
     batch_delay_ms: Millis,
     error: Option<String>,
-    crash: bool,
     hang: bool,
 }
 
 const ALLOWED: &str = "rows=N, row_bytes=N, batch_rows=N, writes=N, plan_ms=N, delay_ms=N, \
-                       answer_ms=N, batch_delay_ms=N, error=CLASS, crash, hang";
+                       answer_ms=N, batch_delay_ms=N, error=CLASS, hang";
 
 /// The script of a statement that begins with a directive. `None` for other statements.
 pub(super) fn script(sql: &str) -> Option<Script> {
@@ -44,7 +43,6 @@ fn parse(body: &str) -> Result<Directive, SparkError> {
         answer_ms: 0,
         batch_delay_ms: 0,
         error: None,
-        crash: false,
         hang: false,
     };
     for word in body.split_whitespace() {
@@ -66,7 +64,6 @@ impl Directive {
             "delay_ms" => self.delay_ms = number(word, value)?,
             "batch_delay_ms" => self.batch_delay_ms = number(word, value)?,
             "error" => self.error = Some(value.into()),
-            "crash" => self.crash = true,
             "hang" => self.hang = true,
             _ => return Err(bad(word)),
         }
@@ -75,7 +72,6 @@ impl Directive {
 
     fn script(self) -> Script {
         let ending = match self.error {
-            _ if self.crash => Ending::DriverDies,
             _ if self.hang => Ending::Never,
             Some(class) => Ending::Failure(SparkError::new(&class, "asked for", "XXKST")),
             None => Ending::Success,

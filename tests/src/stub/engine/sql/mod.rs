@@ -1,6 +1,6 @@
 //! Compiles SQL text to a [`Script`]. Supports the SQL of our tests, and the stub's own directives.
 //!
-//! `/* stub: rows=100000 row_bytes=100 batch_rows=1000 delay_ms=10000 error=DIVIDE_BY_ZERO crash */`
+//! `/* stub: rows=100000 row_bytes=100 batch_rows=1000 delay_ms=10000 error=DIVIDE_BY_ZERO */`
 //! in front of a statement defines its effects, and the rest is ignored. Without a directive, the
 //! stub understands literals, `range`, `repeat`, sleeping with `reflect`, `raise_error`, `SET`,
 //! views and tables. Any other statement returns one row of text.
@@ -61,7 +61,7 @@ pub fn compile(sql: &str) -> Statement {
 
 fn statement(sql: &str) -> Result<Statement, SparkError> {
     if sql.trim().is_empty() {
-        return Err(SparkError::empty_statement(sql));
+        return Err(SparkError::empty_statement());
     }
     let plain = text::without_comments(sql);
     let plain = plain.strip_suffix(';').unwrap_or(&plain).trim();
@@ -71,29 +71,22 @@ fn statement(sql: &str) -> Result<Statement, SparkError> {
         .unwrap_or("");
     let rest = plain[first.len()..].trim();
     let keyword = first.to_ascii_uppercase();
-    if keyword != "BEGIN"
-        && let Some(at) = text::positions(plain, ";").first()
-    {
-        let word = plain[at + 1..].split_whitespace().next().unwrap_or("");
-        let hint = format!(": extra input '{word}'");
-        return Err(SparkError::parse(&format!("'{word}'"), &hint, sql, at + 2));
+    if keyword != "BEGIN" && !text::positions(plain, ";").is_empty() {
+        return Err(SparkError::parse("';'"));
     }
     Ok(match keyword.as_str() {
-        "" if plain.is_empty() => {
-            return Err(SparkError::parse("end of input", "", sql, sql.len()));
-        }
         "SELECT" => select::compile(sql, rest),
         "SET" => set(rest),
         "CREATE" => create(sql, rest),
         "DROP" => Statement::Drop(last_word(rest)),
         "BEGIN" => block(rest),
-        "INSERT" => insert(sql, rest),
+        "INSERT" => insert(rest),
         "USE" | "ALTER" | "REFRESH" | "CACHE" | "UNCACHE" | "TRUNCATE" | "DELETE" | "UPDATE"
         | "MERGE" | "ANALYZE" | "RESET" | "CLEAR" | "DECLARE" => nothing(),
         "SHOW" | "DESCRIBE" | "DESC" | "EXPLAIN" | "VALUES" | "WITH" | "FROM" | "TABLE" => {
             one_text(plain)
         }
-        _ => return Err(SparkError::parse(&format!("'{first}'"), "", sql, 0)),
+        _ => return Err(SparkError::parse(&format!("'{first}'"))),
     })
 }
 
@@ -136,18 +129,13 @@ fn create(sql: &str, rest: &str) -> Statement {
 }
 
 /// `INSERT INTO name …`, with `SELECT` or `VALUES`.
-fn insert(sql: &str, rest: &str) -> Statement {
+fn insert(rest: &str) -> Statement {
     let query = ["SELECT", "VALUES"].iter().filter_map(|word| {
         let places = text::positions(rest, word);
         places.first().copied()
     });
     let Some(at) = query.min() else {
-        return Statement::run(Script::refused(SparkError::parse(
-            "end of input",
-            "",
-            sql,
-            sql.len(),
-        )));
+        return Statement::run(Script::refused(SparkError::parse("end of input")));
     };
     let skipped = ["into", "overwrite", "table"];
     let mut words = rest[..at].split_whitespace().map(str::to_lowercase);

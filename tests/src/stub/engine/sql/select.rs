@@ -1,6 +1,6 @@
 //! The subset of `SELECT` that tests use: literals, `range`, sleeping, failing.
 
-use super::super::{Ending, Millis, Script, SparkError};
+use super::super::{Millis, Script, SparkError};
 use super::Statement;
 use super::text::{call, positions, split, unquoted};
 use crate::stub::rows::{Column, Content, Table};
@@ -9,8 +9,7 @@ use crate::stub::rows::{Column, Content, Table};
 const BATCH_ROWS: u64 = 10_000;
 /// Default number of partitions of `range`.
 const PARTITIONS: u64 = 2;
-/// Rows that one core hashes per ms.
-const HASHED_PER_MS: u64 = 3_000;
+
 #[derive(Debug, Clone, Copy)]
 struct Range {
     start: i64,
@@ -54,7 +53,7 @@ impl ReadTable {
     #[must_use]
     pub fn script(&self, rows: u64) -> Script {
         let rows = Range { rows, ..ONE_ROW };
-        select(&self.sql, &self.items, rows, 0)
+        select(&self.items, rows)
     }
 
     /// The error if the table does not exist.
@@ -72,21 +71,16 @@ pub(super) fn compile(sql: &str, body: &str) -> Statement {
         None => (body, ""),
     };
     if source.is_empty() {
-        return Statement::run(select(sql, items, ONE_ROW, 0));
+        return Statement::run(select(items, ONE_ROW));
     }
     let filter = positions(source, "WHERE").first().copied();
-    let (relation, filter) = source.split_at(filter.unwrap_or(source.len()));
+    let relation = &source[..filter.unwrap_or(source.len())];
     let relation = relation.split(" AS ").next().unwrap_or("").trim();
     if let Some(arguments) = call(relation, "range") {
         let Some(range) = range(&arguments) else {
-            return Statement::run(Script::refused(SparkError::parse("'range'", "", sql, 0)));
+            return Statement::run(Script::refused(SparkError::parse("'range'")));
         };
-        let hashed = if filter.contains("sha2") {
-            range.rows / HASHED_PER_MS
-        } else {
-            0
-        };
-        return Statement::run(select(sql, items, range, hashed));
+        return Statement::run(select(items, range));
     }
     let name = relation.split_whitespace().next().unwrap_or("");
     Statement::ReadTable(ReadTable {
@@ -117,35 +111,33 @@ fn range(arguments: &[&str]) -> Option<Range> {
     })
 }
 
-fn select(sql: &str, items: &str, range: Range, hashed_ms: Millis) -> Script {
+fn select(items: &str, range: Range) -> Script {
     let mut select = Select::default();
     for item in split(items, ",") {
-        select.take(sql, item, range);
+        select.take(item, range);
     }
     let rows = if select.aggregated { 1 } else { range.rows };
     let table = Table::new(select.columns, rows);
-    let delay_ms = select.delay_ms + hashed_ms;
+    let delay_ms = select.delay_ms;
     if let Some(error) = select.error {
         return Script::failing(table, error).slow(delay_ms, 0);
     }
     let parts = if select.aggregated { 1 } else { range.parts };
-    Script::table(table, parts, BATCH_ROWS)
-        .slow(delay_ms, 0)
-        .ending(Ending::Success)
+    Script::table(table, parts, BATCH_ROWS).slow(delay_ms, 0)
 }
 
 impl Select {
-    fn take(&mut self, sql: &str, item: &str, range: Range) {
+    fn take(&mut self, item: &str, range: Range) {
         let (expression, alias) = match positions(item, "AS").last() {
             Some(at) => (item[..*at].trim(), Some(item[at + 2..].trim())),
             None => (item, None),
         };
-        let content = self.content(sql, expression, range);
+        let content = self.content(expression, range);
         let name = alias.unwrap_or(if expression == "*" { "id" } else { expression });
         self.columns.push(Column::new(name, content));
     }
 
-    fn content(&mut self, sql: &str, expression: &str, range: Range) -> Content {
+    fn content(&mut self, expression: &str, range: Range) -> Content {
         if expression == "*" || expression.eq_ignore_ascii_case("id") {
             return Content::Sequence {
                 start: range.start,
@@ -156,7 +148,7 @@ impl Select {
             return content;
         }
         if expression.ends_with("/0") {
-            self.error = Some(SparkError::divide_by_zero(sql, expression));
+            self.error = Some(SparkError::divide_by_zero());
             return Content::Long(0);
         }
         self.called(expression, range)
@@ -170,9 +162,13 @@ impl Select {
             return Content::Text(text.repeat(times));
         }
         if let Some(arguments) = call(expression, "raise_error") {
-            let text = arguments.first().map_or("", |text| text);
-            self.error = Some(SparkError::user_raised(&self.text(text, range)));
-            return Content::Null;
+            let argument = arguments.first().map_or("", |text| text);
+            let text = match self.content(argument, range) {
+                Content::Text(text) => text,
+                _ => argument.into(),
+            };
+            self.error = Some(SparkError::user_raised(&text));
+            return Content::Text(text);
         }
         if let Some(arguments) = call(expression, "reflect") {
             let slept = arguments
@@ -191,21 +187,6 @@ impl Select {
         }
         Content::Text(expression.into())
     }
-
-    /// The text value of an argument.
-    fn text(&mut self, argument: &str, range: Range) -> String {
-        match unquoted(argument) {
-            Some(text) => text.into(),
-            None => match self.called(argument, range) {
-                Content::Text(text) => text,
-                Content::Int(_)
-                | Content::Long(_)
-                | Content::Boolean(_)
-                | Content::Null
-                | Content::Sequence { .. } => argument.into(),
-            },
-        }
-    }
 }
 
 fn literal(expression: &str) -> Option<Content> {
@@ -215,13 +196,5 @@ fn literal(expression: &str) -> Option<Content> {
     if let Ok(value) = expression.parse() {
         return Some(Content::Long(value));
     }
-    if let Some(text) = unquoted(expression) {
-        return Some(Content::Text(text.into()));
-    }
-    match expression.to_ascii_lowercase().as_str() {
-        "true" => Some(Content::Boolean(true)),
-        "false" => Some(Content::Boolean(false)),
-        "null" => Some(Content::Null),
-        _ => None,
-    }
+    unquoted(expression).map(|text| Content::Text(text.into()))
 }
