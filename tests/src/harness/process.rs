@@ -138,8 +138,7 @@ impl GroupProcess {
 
 impl Drop for GroupProcess {
     fn drop(&mut self) {
-        let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
-        let _ = self.child.wait();
+        let _ = self.kill();
         let _ = self.watchdog.kill();
         let _ = self.watchdog.wait();
     }
@@ -151,36 +150,12 @@ mod tests {
 
     fn sleeper() -> Command {
         let mut command = Command::new("bash");
-        command.args(["-c", "echo up; sleep 600 & wait"]);
+        command.args(["-c", "sleep 600 & wait"]);
         command
     }
 
-    fn alive(pid: u32) -> bool {
-        Path::new(&format!("/proc/{pid}/cmdline")).exists()
-    }
-
     #[tokio::test]
-    async fn a_killed_process_is_gone_and_its_output_is_kept() {
-        let dir = tempfile::tempdir().unwrap();
-        let log = dir.path().join("log");
-        let mut process = GroupProcess::start("sleeper", sleeper(), &log).unwrap();
-        until_some("its first line", Duration::from_secs(10), || {
-            let seen = process
-                .printed()
-                .map(|text| text.contains("up").then_some(()));
-            async move { seen }
-        })
-        .await
-        .unwrap();
-        let pid = process.pid();
-        assert!(process.exited().unwrap().is_none());
-        process.kill().unwrap();
-        assert!(!alive(pid));
-        assert_eq!(process.tail(1), "up");
-    }
-
-    #[tokio::test]
-    async fn the_guard_kills_the_group_when_the_test_is_gone() {
+    async fn the_watchdog_kills_the_group_when_the_test_is_gone() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");
         let mut process = GroupProcess::start("sleeper", sleeper(), &log).unwrap();

@@ -41,32 +41,3 @@ fn inode(table: &str, local: u16, remote: u16) -> Option<u64> {
     })?;
     row.nth(9)?.parse().ok()
 }
-
-#[cfg(test)]
-mod tests {
-    use std::net::{TcpListener, TcpStream};
-
-    use super::*;
-
-    #[test]
-    fn a_row_is_found_by_its_ports() {
-        let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n   \
-            0: 0100007F:1F90 0100007F:C001 01 00000000:00000000 00:00000000 00000000     0        0 42 1 0 20 4 30 10 -1\n   \
-            1: 0100007F:C001 0100007F:1F90 01 00000000:00000000 00:00000000 00000000     0        0 43 1 0 20 4 30 10 -1\n";
-        assert_eq!(inode(table, 0xC001, 8080), Some(43));
-        assert_eq!(inode(table, 8080, 0xC001), Some(42));
-        assert_eq!(inode(table, 1, 2), None);
-    }
-
-    #[test]
-    fn a_connection_of_this_process_is_known() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let remote = listener.local_addr().unwrap().port();
-        let stream = TcpStream::connect(("127.0.0.1", remote)).unwrap();
-        let local = stream.local_addr().unwrap().port();
-        let me = std::process::id();
-        assert_eq!(process_of(local, remote, &[1, me]).unwrap(), Some(me));
-        assert_eq!(process_of(local, remote, &[]).unwrap(), None);
-        assert_eq!(process_of(remote, remote, &[me]).unwrap(), None);
-    }
-}

@@ -101,13 +101,20 @@ impl Probe {
         Reading::new(self.client.clone().execute_plan(request).await)
     }
 
-    /// Runs a statement to its end and releases it. Reattaches whenever the stream is cut.
+    /// Runs a statement to its end and releases it.
     pub async fn run(&self, sql: &str) -> Result<Read> {
         let operation = new_id();
-        let mut read = self.execute(&operation, sql).await.rest().await;
+        let read = self.read_all(&operation, sql).await?;
+        self.release(&operation).await?;
+        Ok(read)
+    }
+
+    /// Runs a statement to its end. Reattaches whenever the stream is cut.
+    pub async fn read_all(&self, operation: &str, sql: &str) -> Result<Read> {
+        let mut read = self.execute(operation, sql).await.rest().await;
         while read.failure.is_none() && !read.is_complete() {
             let last = read.ids().last().map(|id| (*id).to_owned());
-            let more = self.reattach(&operation, last.as_deref()).await;
+            let more = self.reattach(operation, last.as_deref()).await;
             let more = more.rest().await;
             ensure!(
                 !more.responses.is_empty(),
@@ -116,7 +123,6 @@ impl Probe {
             read.responses.extend(more.responses);
             read.failure = more.failure;
         }
-        self.release(&operation).await?;
         Ok(read)
     }
 

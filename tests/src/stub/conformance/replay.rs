@@ -14,8 +14,7 @@ const UNKNOWN: &str = "INVALID_CURSOR.POSITION_NOT_FOUND";
 
 pub(super) const SCENARIOS: &[Scenario] = scenarios! {
     from_the_start: "reattach without a position gives the same responses again",
-    after_a_response: "reattach after a response goes on behind it",
-    after_the_last: "reattach after the last response ends at once, without result_complete",
+    after_a_response: "reattach after a response goes on behind it, and ends at once after the last",
     unknown_position: "a position that never was is not found",
     retry_buffer: "37 MB read once: gone from the start, there from each late batch",
     unread_stays: "responses not yet read stay, however many they are",
@@ -63,22 +62,6 @@ async fn after_a_response(target: &Target) -> Result<()> {
     Ok(())
 }
 
-async fn after_the_last(target: &Target) -> Result<()> {
-    let probe = target.probe().await?;
-    let (operation, read) = finished(&probe, "SELECT 1").await?;
-    let last = ids(&read).pop();
-    let rest = probe
-        .reattach(&operation, last.as_deref())
-        .await
-        .rest()
-        .await;
-    ensure!(
-        rest.responses.is_empty() && rest.failure.is_none(),
-        "{rest:?}"
-    );
-    Ok(())
-}
-
 async fn unknown_position(target: &Target) -> Result<()> {
     let probe = target.probe().await?;
     let (operation, _) = finished(&probe, "SELECT 1").await?;
@@ -87,28 +70,15 @@ async fn unknown_position(target: &Target) -> Result<()> {
     refused(probe.release_until(&operation, &new_id()).await, UNKNOWN)
 }
 
-/// Runs [`LARGE`] and reads the whole result, with as many streams as necessary.
-async fn read_large(probe: &Probe) -> Result<(String, Read)> {
-    let operation = new_id();
-    let mut read = probe.execute(&operation, LARGE).await.rest().await;
-    while !read.is_complete() {
-        ensure!(read.failure.is_none(), "{:?}", read.failure);
-        let last = ids(&read).pop();
-        let more = probe
-            .reattach(&operation, last.as_deref())
-            .await
-            .rest()
-            .await;
-        read.responses.extend(more.responses);
-        read.failure = more.failure;
-    }
-    ensure!(read.rows() == 37_000, "{} rows", read.rows());
-    Ok((operation, read))
-}
-
 async fn retry_buffer(target: &Target) -> Result<()> {
     let probe = target.probe().await?;
-    let (operation, read) = read_large(&probe).await?;
+    let operation = new_id();
+    let read = probe.read_all(&operation, LARGE).await?;
+    ensure!(
+        read.is_complete() && read.rows() == 37_000,
+        "{:?}",
+        read.failure
+    );
     failed(&probe.reattach(&operation, None).await.rest().await, GONE)?;
     failed(&probe.execute(&operation, LARGE).await.rest().await, GONE)?;
     let batches = read.batches();

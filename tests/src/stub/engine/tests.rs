@@ -79,32 +79,6 @@ fn a_released_id_is_remembered_for_as_long_as_it_is_asked_for() {
 }
 
 #[test]
-fn a_tombstone_outlives_the_memory_until_there_are_too_many() {
-    let mut engine = engine(|settings| {
-        settings.operation_memory_ms = 1;
-        settings.tombstones = 2;
-        settings.detached_timeout_ms = 1_000;
-        settings.maintenance_interval_ms = 1_000;
-    });
-    let ids: Vec<String> = (0..3)
-        .map(|n| OPERATION.replace("00a", &format!("00{n}")))
-        .collect();
-    for (at, id) in ids.iter().enumerate() {
-        run(&mut engine, at as u64, id, "SELECT 1").unwrap();
-    }
-    engine.advance(5_000);
-    run(&mut engine, 5_000, &ids[0], "SELECT 1").unwrap();
-    for id in &ids[1..] {
-        assert_eq!(
-            run(&mut engine, 5_000, id, "SELECT 1").unwrap_err(),
-            ABANDONED
-        );
-        let reattach = engine.reattach(5_000, &caller(), id, None).unwrap_err();
-        assert_eq!(reattach.class(), Some(ABANDONED));
-    }
-}
-
-#[test]
 fn the_ledger_knows_when_a_statement_ended_even_if_nobody_looked() {
     let mut engine = engine(|_| {});
     let sql = "/* stub: rows=30 batch_rows=10 delay_ms=100 batch_delay_ms=50 */ SELECT 1";

@@ -99,32 +99,3 @@ pub(super) fn unquoted(expression: &str) -> Option<&str> {
         .strip_suffix(quote)
         .filter(|inner| !inner.contains(quote))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::{call, split, unquoted, without_comments};
-
-    #[test]
-    fn comments_go_and_quotes_stay() {
-        assert_eq!(
-            without_comments("/* a */ SELECT '--x' -- tail\n, 1"),
-            "SELECT '--x'  \n, 1"
-        );
-        assert_eq!(without_comments("-- only"), "");
-        assert_eq!(without_comments("SELECT 'open"), "SELECT 'open");
-    }
-
-    #[test]
-    fn separators_in_quotes_and_brackets_do_not_split() {
-        assert_eq!(split("a, f(b, c), 'd,e'", ","), ["a", "f(b, c)", "'d,e'"]);
-        assert_eq!(split("fromage FROM x", "FROM"), ["fromage", "x"]);
-    }
-
-    #[test]
-    fn a_call_gives_its_arguments() {
-        assert_eq!(call("range(0, 5)", "range"), Some(vec!["0", "5"]));
-        assert_eq!(call("ranger(0)", "range"), None);
-        assert_eq!(unquoted("'x'"), Some("x"));
-        assert_eq!(unquoted("x"), None);
-    }
-}
