@@ -76,14 +76,19 @@ pub async fn libra_on_terminal<A: AsRef<str>>(
     arguments: &[A],
     typed: &str,
 ) -> Result<CommandOutput> {
+    run(on_terminal(arguments, 40)?, typed).await
+}
+
+/// A command that runs `libra` on a terminal of 80 columns.
+pub(super) fn on_terminal<A: AsRef<str>>(arguments: &[A], rows: u16) -> Result<Command> {
     let binary = libra_binary()?.display().to_string();
     let words = std::iter::once(binary.as_str()).chain(arguments.iter().map(AsRef::as_ref));
     let words: Vec<String> = words.map(|word| format!("'{word}'")).collect();
-    let line = format!("stty cols 80 rows 40; exec {}", words.join(" "));
+    let line = format!("stty cols 80 rows {rows}; exec {}", words.join(" "));
     let mut command = Command::new("script");
     command.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
     command.env("TERM", "xterm");
-    run(command, typed).await
+    Ok(command)
 }
 
 /// Creates a token for `user` with the administrator's token `admin`. `ca` is the CA file of a node

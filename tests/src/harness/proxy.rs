@@ -18,7 +18,7 @@ use anyhow::{Context, Result};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 /// Size of a buffer in bytes, and maximum number of buffers in transit in one direction.
@@ -34,8 +34,6 @@ pub enum Flow {
     Late(Duration),
     /// Bytes are held back silently. They arrive once the flow is open again.
     Held,
-    /// Existing and new connections are reset.
-    Cut,
 }
 
 /// Sender and receiver.
@@ -51,23 +49,12 @@ impl Rules {
 }
 
 /// The network between the nodes of one cluster. Without rules, there are no faults.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Links {
     rules: watch::Sender<Rules>,
     nodes: Arc<Mutex<BTreeMap<u64, u32>>>,
     known: BTreeSet<u64>,
-    proxies: Vec<JoinHandle<()>>,
-}
-
-impl Default for Links {
-    fn default() -> Self {
-        Self {
-            rules: watch::channel(Rules::default()).0,
-            nodes: Arc::default(),
-            known: BTreeSet::new(),
-            proxies: Vec::new(),
-        }
-    }
+    proxies: JoinSet<()>,
 }
 
 impl Links {
@@ -85,7 +72,7 @@ impl Links {
             nodes: Arc::clone(&self.nodes),
         };
         self.known.insert(node);
-        self.proxies.push(tokio::spawn(proxy.serve(listener)));
+        self.proxies.spawn(proxy.serve(listener));
         Ok(())
     }
 
@@ -126,14 +113,6 @@ impl Links {
     }
 }
 
-impl Drop for Links {
-    fn drop(&mut self) {
-        for proxy in &self.proxies {
-            proxy.abort();
-        }
-    }
-}
-
 /// The proxy in front of one node.
 struct Proxy {
     node: u64,
@@ -150,11 +129,8 @@ impl Proxy {
         loop {
             tokio::select! {
                 accepted = listener.accept() => if let Ok((stream, from)) = accepted {
-                    let source = self.source(from).await;
-                    connections.spawn(connection(stream, self.target, Link {
-                        forward: (source, self.node),
-                        rules: self.rules.clone(),
-                    }));
+                    let direction = (self.source(from).await, self.node);
+                    connections.spawn(connection(stream, self.target, direction, self.rules.clone()));
                 },
                 Some(_) = connections.join_next() => {}
             }
@@ -181,51 +157,26 @@ impl Proxy {
     }
 }
 
-/// The rules for one connection.
-struct Link {
-    /// The direction from the node that opened the connection to the proxy's node.
-    forward: Direction,
+/// Forwards a connection that the node `source` has opened to `node`.
+async fn connection(
+    mut client: TcpStream,
+    target: SocketAddr,
+    (source, node): Direction,
     rules: watch::Receiver<Rules>,
-}
-
-impl Link {
-    fn back(&self) -> Direction {
-        (self.forward.1, self.forward.0)
-    }
-
-    /// Waits until a direction is cut.
-    async fn cut(&self) {
-        let mut rules = self.rules.clone();
-        let (forward, back) = (self.forward, self.back());
-        let is_cut = |rules: &Rules| [forward, back].map(|d| rules.of(d)).contains(&Flow::Cut);
-        if rules.wait_for(is_cut).await.is_err() {
-            // The `Links` were dropped, which soon closes this connection too.
-            std::future::pending::<()>().await;
-        }
-    }
-}
-
-async fn connection(mut client: TcpStream, target: SocketAddr, link: Link) {
-    let forwarding = async {
-        let Ok(mut server) = TcpStream::connect(target).await else {
-            return;
-        };
+) {
+    if let Ok(mut server) = TcpStream::connect(target).await {
         for stream in [&client, &server] {
             // Otherwise small messages would wait for acknowledgements.
             let _ = stream.set_nodelay(true);
         }
         let (from_client, to_client) = client.split();
         let (from_server, to_server) = server.split();
-        let forward = carry(from_client, to_server, link.forward, &link.rules);
-        let back = carry(from_server, to_client, link.back(), &link.rules);
+        let forward = carry(from_client, to_server, (source, node), &rules);
+        let back = carry(from_server, to_client, (node, source), &rules);
         // `carry` itself passes on the end of a stream.
         let _ = tokio::join!(forward, back);
-    };
-    tokio::select! {
-        () = forwarding => {}
-        () = link.cut() => {}
     }
-    // Reset the connection, both after a cut and if the node is down.
+    // The client must see a reset if the node is down.
     let _ = client.set_zero_linger();
 }
 
@@ -248,7 +199,7 @@ async fn carry(
             piece.truncate(length);
             let late = match reading.borrow_and_update().of(direction) {
                 Flow::Late(time) => time,
-                Flow::Open | Flow::Held | Flow::Cut => Duration::ZERO,
+                Flow::Open | Flow::Held => Duration::ZERO,
             };
             let sent = pieces.send((Instant::now() + late, piece)).await;
             sent.ok().context("the other side is gone")?;
@@ -294,21 +245,17 @@ mod tests {
         (links, port)
     }
 
-    async fn connect(port: u16) -> TcpStream {
-        TcpStream::connect((Ipv4Addr::LOCALHOST, port))
-            .await
-            .unwrap()
-    }
-
     async fn answered(stream: &mut TcpStream, limit: Duration) -> Option<u8> {
         let read = tokio::time::timeout(limit, stream.read_u8()).await;
         read.ok().map(Result::unwrap)
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn what_is_held_in_one_direction_comes_when_it_is_open_again() {
+    async fn holds_and_delays_bytes_in_each_direction() {
         let (links, port) = echo().await;
-        let mut stream = connect(port).await;
+        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))
+            .await
+            .unwrap();
         stream.write_u8(1).await.unwrap();
         assert_eq!(answered(&mut stream, TIME_LIMIT).await, Some(1));
         for (from, to) in [(1, 2), (2, 1)] {
@@ -323,36 +270,5 @@ mod tests {
         stream.write_u8(9).await.unwrap();
         assert_eq!(answered(&mut stream, TIME_LIMIT).await, Some(9));
         assert!(sent.elapsed() >= NOTHING_FOR);
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_cut_resets_old_and_new_connections_of_these_two_alone() {
-        let (links, port) = echo().await;
-        let mut old = connect(port).await;
-        old.write_u8(1).await.unwrap();
-        assert_eq!(answered(&mut old, TIME_LIMIT).await, Some(1));
-        links.between(3, 2, Flow::Cut);
-        old.write_u8(2).await.unwrap();
-        assert_eq!(answered(&mut old, TIME_LIMIT).await, Some(2));
-        links.between(1, 2, Flow::Cut);
-        assert!(
-            tokio::time::timeout(TIME_LIMIT, old.read_u8())
-                .await
-                .unwrap()
-                .is_err()
-        );
-        // The reset can arrive before the connection counts as established.
-        if let Ok(mut new) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await {
-            assert!(
-                tokio::time::timeout(TIME_LIMIT, new.read_u8())
-                    .await
-                    .unwrap()
-                    .is_err()
-            );
-        }
-        links.heal();
-        let mut healed = connect(port).await;
-        healed.write_u8(3).await.unwrap();
-        assert_eq!(answered(&mut healed, TIME_LIMIT).await, Some(3));
     }
 }

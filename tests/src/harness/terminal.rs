@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, ChildStdin, Command};
+use tokio::process::{Child, ChildStdin};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
-use super::libra::libra_binary;
+use super::command::on_terminal;
 use super::wait::until;
 
 const TIMEOUT: Duration = Duration::from_secs(40);
@@ -35,13 +35,7 @@ impl Terminal {
     /// # Errors
     /// If the program does not start.
     pub fn libra(arguments: &[&str], variables: &[(&str, &str)]) -> Result<Self> {
-        let binary = libra_binary()?.display().to_string();
-        let words = std::iter::once(binary.as_str()).chain(arguments.iter().copied());
-        let words: Vec<String> = words.map(|word| format!("'{word}'")).collect();
-        let line = format!("stty cols 80 rows 24; exec {}", words.join(" "));
-        let mut child = Command::new("script")
-            .args(["--quiet", "--return", "--command", &line, "/dev/null"])
-            .env("TERM", "xterm")
+        let mut child = on_terminal(arguments, 24)?
             .envs(variables.iter().copied())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -77,14 +77,12 @@ impl Reply {
     /// # Errors
     /// If the status is another, or the body is not a consistent `application/problem+json`.
     pub fn problem(&self, status: u16) -> Result<Problem> {
-        self.expect(&[status])?;
+        let problem: Problem = self.json(&[status])?;
         let content_type = self.header("content-type").unwrap_or_default();
         ensure!(
             content_type == "application/problem+json",
             "content type {content_type:?}"
         );
-        let problem: Problem =
-            serde_json::from_slice(&self.body).with_context(|| format!("body {}", self.text()))?;
         ensure!(
             problem.status == status,
             "status {} inside {status}",
