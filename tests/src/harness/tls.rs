@@ -1,9 +1,9 @@
 //! Certificates of a cluster, as `libra admin certificates create` makes them.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result};
 use reqwest::tls::TlsInfo;
 use reqwest::{Certificate, Identity};
 use rustls::pki_types::CertificateDer;
@@ -105,11 +105,7 @@ impl Certificates {
     }
 
     fn identity(&self, holder: &str) -> Result<[Vec<u8>; 2]> {
-        let files = [holder.to_owned(), format!("{holder}-key")].map(|name| self.file(&name));
-        ensure!(
-            files.iter().all(|file| Path::exists(file)),
-            "no certificate of {holder}"
-        );
-        Ok([fs::read(&files[0])?, fs::read(&files[1])?])
+        let read = |name: &str| fs::read(self.file(name)).with_context(|| format!("{name}.pem"));
+        Ok([read(holder)?, read(&format!("{holder}-key"))?])
     }
 }

@@ -1,7 +1,6 @@
 //! The state that calls, streams and the control port share.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use super::faults::Faults;
 use super::net::{Mode, Net};
 use super::speakers::Speakers;
 
+#[derive(Debug)]
 struct Core {
     engine: Engine,
     wakers: HashMap<StreamId, Arc<Notify>>,
@@ -21,6 +21,7 @@ struct Core {
 
 /// The shared state. The lock is held for one call of the engine,
 /// never across an `await`.
+#[derive(Debug)]
 pub(super) struct Shared {
     core: Mutex<Core>,
     started: Instant,
@@ -28,12 +29,6 @@ pub(super) struct Shared {
     pub(super) faults: Faults,
     pub(super) net: Net,
     pub(super) speakers: Speakers,
-}
-
-impl fmt::Debug for Shared {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Shared").finish_non_exhaustive()
-    }
 }
 
 impl Shared {

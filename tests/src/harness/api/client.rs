@@ -1,6 +1,5 @@
 //! Client of the REST API.
 
-use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -28,11 +27,8 @@ pub(in super::super) fn http_client() -> Result<reqwest::Client> {
 
 /// Builder of [`http_client`], for more options.
 pub(in super::super) fn http_client_builder() -> reqwest::ClientBuilder {
-    static TLS: Once = Once::new();
-    TLS.call_once(|| {
-        // Another test of this process may have installed it already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-    });
+    // Another test of this process may have installed it already.
+    let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())

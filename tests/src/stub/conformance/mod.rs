@@ -77,8 +77,7 @@ pub struct Scenario {
 }
 
 /// All scenarios.
-#[must_use]
-pub fn scenarios() -> Vec<Scenario> {
+fn scenarios() -> Vec<Scenario> {
     [
         sessions::SCENARIOS,
         statements::SCENARIOS,
@@ -92,14 +91,14 @@ pub fn scenarios() -> Vec<Scenario> {
 }
 
 /// Runs all scenarios whose requirements are in `offered`. Scenarios that restart the server run
-/// one by one, the others in parallel. Returns the number of scenarios.
+/// one by one, the others in parallel.
 ///
 /// # Errors
 /// If scenarios fail. The error lists them with the reasons.
 ///
 /// # Cancel safety
 /// Dropping the future leaves sessions on the server, nothing else.
-pub async fn run(target: &Target, offered: &[Needs]) -> Result<usize> {
+pub async fn run(target: &Target, offered: &[Needs]) -> Result<()> {
     let (sequential, parallel): (Vec<_>, Vec<_>) = scenarios()
         .into_iter()
         .filter(|scenario| offered.contains(&scenario.needs))
@@ -121,7 +120,7 @@ pub async fn run(target: &Target, offered: &[Needs]) -> Result<usize> {
             failures.concat()
         );
     }
-    Ok(played)
+    Ok(())
 }
 
 /// Runs a scenario. Returns the error text if it fails.

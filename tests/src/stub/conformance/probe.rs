@@ -293,8 +293,7 @@ impl Probe {
             .into_inner();
         let version = match response.result {
             Some(analyze_plan_response::Result::SparkVersion(version)) => version.version,
-            Some(analyze_plan_response::Result::IsLocal(_)) => String::new(),
-            None => String::new(),
+            _ => String::new(),
         };
         Ok((response.server_side_session_id, version))
     }

@@ -7,7 +7,8 @@ use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt;
 
 /// Why a call failed.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{code:?}: {message}")]
 pub struct Failure {
     pub code: Code,
     pub message: String,
@@ -150,14 +151,6 @@ impl Reading {
         self.read
     }
 }
-
-impl std::fmt::Display for Failure {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "{:?}: {}", self.code, self.message)
-    }
-}
-
-impl std::error::Error for Failure {}
 
 /// Checks that a call failed with this error class.
 pub fn refused<T: std::fmt::Debug>(result: Result<T, Failure>, class: &str) -> Result<()> {

@@ -70,17 +70,12 @@ impl Engine {
     pub(super) fn attach(&mut self, now: Millis, no: OperationNo, from: usize) -> StreamId {
         let id = StreamId(self.mint_no());
         let limit = self.settings.sender_max_stream_ms;
-        let older = match self.operations.get_mut(&no) {
-            Some(operation) => {
-                operation.detached_since = None;
-                operation.attached.replace(id)
-            }
-            None => None,
-        };
-        let reattachable = self
-            .operations
-            .get(&no)
-            .is_some_and(|operation| operation.request.reattachable);
+        let (mut older, mut reattachable) = (None, false);
+        if let Some(operation) = self.operations.get_mut(&no) {
+            operation.detached_since = None;
+            older = operation.attached.replace(id);
+            reattachable = operation.request.reattachable;
+        }
         let deadline = (limit > 0 && reattachable).then(|| now.saturating_add(limit));
         if let Some(at) = deadline {
             self.agenda.insert((at, ScheduledEvent::StreamEnds(id)));

@@ -13,7 +13,7 @@ use libra_proto::spark::{
 use libra_proto::types::PLUGIN_PROTOCOL;
 use libra_tests::stub::process::StubProcess;
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;

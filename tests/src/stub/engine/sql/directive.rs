@@ -4,7 +4,7 @@ use super::super::{Ending, Millis, Script, SparkError};
 use crate::stub::rows::{Column, Content, Table};
 
 /// The parsed directive.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Default)]
 struct Directive {
     rows: u64,
     row_bytes: usize,
@@ -37,13 +37,7 @@ fn parse(body: &str) -> Result<Directive, SparkError> {
         rows: 1,
         row_bytes: 8,
         batch_rows: 1_000,
-        writes: None,
-        plan_ms: 0,
-        delay_ms: 0,
-        answer_ms: 0,
-        batch_delay_ms: 0,
-        error: None,
-        hang: false,
+        ..Directive::default()
     };
     for word in body.split_whitespace() {
         directive.take(word)?;

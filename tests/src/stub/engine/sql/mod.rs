@@ -130,10 +130,9 @@ fn create(sql: &str, rest: &str) -> Statement {
 
 /// `INSERT INTO name …`, with `SELECT` or `VALUES`.
 fn insert(rest: &str) -> Statement {
-    let query = ["SELECT", "VALUES"].iter().filter_map(|word| {
-        let places = text::positions(rest, word);
-        places.first().copied()
-    });
+    let query = ["SELECT", "VALUES"]
+        .iter()
+        .flat_map(|word| text::positions(rest, word));
     let Some(at) = query.min() else {
         return Statement::run(Script::refused(SparkError::parse("end of input")));
     };
