@@ -86,6 +86,16 @@ need_ldap() {
   export LIBRA_TEST_SLAPD="$CACHE/slapd"
 }
 
+# The programs for the faults of `libra-chaos cluster --short`. Most of them also need root.
+need_chaos_tools() {
+  need_program usr/sbin/nft nftables
+  need_program usr/sbin/xfs_io xfsprogs
+  need_program usr/bin/strace strace
+  unpack_debian usr/bin/faketime faketime libfaketime
+  LIBRA_TEST_FAKETIME="$(echo "$CACHE"/faketime/usr/lib/*/faketime/libfaketimeMT.so.1)"
+  export LIBRA_TEST_FAKETIME
+}
+
 need_browser() {
   need_program usr/lib/chromium/chromium chromium fonts-dejavu-core
   LIBRA_TEST_CHROMIUM="$(command -v chromium)"

@@ -250,13 +250,4 @@ mod tests {
             assert!(!drawn.is_empty());
         }
     }
-
-    #[test]
-    fn names_why_a_fault_cannot_be_injected() {
-        let place = Place::Loopback("not root".to_owned());
-        assert_eq!(hindrance(Fault::OwnerKill, &place, true), None);
-        let told = hindrance(Fault::BlackHole, &place, false).unwrap();
-        assert!(told.contains("not root"), "{told}");
-        assert!(hindrance(Fault::SparkKill, &place, true).is_some());
-    }
 }

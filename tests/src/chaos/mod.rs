@@ -1,4 +1,4 @@
-//! Injects every [`Fault`] that this machine allows into a cluster of real processes, and reports
+//! Injects each [`Fault`] into a cluster of real processes, and reports
 //! what users saw.
 //!
 //! - [`place`]: where the nodes run, with their own network namespaces, loop devices and clocks.
@@ -95,9 +95,7 @@ impl Session {
         };
         for fault in options.chosen() {
             if let Some(why) = draw::hindrance(fault, &self.place, real) {
-                if options.faults.contains(&fault) {
-                    report.inconclusive(format!("{fault} cannot be injected: {why}"));
-                }
+                report.inconclusive(format!("{fault} cannot be injected: {why}"));
                 table.not_run.insert(fault.to_string(), why);
                 continue;
             }

@@ -57,7 +57,25 @@ fn sessions_keep_their_state_while_spark_servers_are_killed() -> Result<()> {
     .map(drop)
 }
 
-/// The report names the faults that this machine cannot inject.
+#[test]
+fn a_fault_that_cannot_be_injected_is_named_and_fails_the_run() -> Result<()> {
+    let report = tempfile::tempdir()?;
+    let line = "cluster --loopback --faults black-hole --report";
+    let output = Command::new(PROGRAM)
+        .args(line.split(' '))
+        .arg(report.path())
+        .output()?;
+    // `tests/run` repeats this line at its end.
+    let verdict = "verdict: UNKNOWN, which is no pass: black-hole cannot be injected: needs network namespaces";
+    ensure!(
+        String::from_utf8_lossy(&output.stdout).contains(verdict),
+        "{output:?}"
+    );
+    ensure!(output.status.code() == Some(2), "{output:?}");
+    Ok(())
+}
+
+/// Needs root, and the programs of `need_chaos_tools` in `tests/install.sh`.
 #[test]
 fn long_a_cluster_survives_each_fault_of_the_short_run() -> Result<()> {
     run("short", "cluster --short --count 1").map(drop)

@@ -67,12 +67,18 @@ fn without(program: &str) -> Option<String> {
     (!tool::exists(program)).then(|| format!("{program} is not installed"))
 }
 
-/// Path of the library that gives a process a fake clock.
+/// Path of the library that gives a process a fake clock: `LIBRA_TEST_FAKETIME`, or an installed one.
 pub(super) fn clock_library() -> Option<String> {
-    tool::first_file(&[
-        "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
-        "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
-        "/usr/lib/faketime/libfaketimeMT.so.1",
-        "/usr/lib64/faketime/libfaketimeMT.so.1",
-    ])
+    let folders = [
+        "lib/x86_64-linux-gnu",
+        "lib/aarch64-linux-gnu",
+        "lib",
+        "lib64",
+    ];
+    let installed = folders.map(|folder| format!("/usr/{folder}/faketime/libfaketimeMT.so.1"));
+    let named = std::env::var("LIBRA_TEST_FAKETIME").ok();
+    named
+        .into_iter()
+        .chain(installed)
+        .find(|file| std::path::Path::new(file).exists())
 }

@@ -58,14 +58,6 @@ pub(in super::super) fn exists(program: &str) -> bool {
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
 
-/// The first of these files that exists.
-pub(in super::super) fn first_file(names: &[&str]) -> Option<String> {
-    let found = names
-        .iter()
-        .find(|name| std::path::Path::new(name).exists());
-    found.map(|name| (*name).to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
