@@ -54,7 +54,6 @@ use report::{Machine, Table};
 #[derive(Debug)]
 pub struct Session {
     place: Place,
-    hosts: Option<Hosts>,
 }
 
 impl Session {
@@ -65,21 +64,18 @@ impl Session {
     /// If the program cannot be restarted, or a tool fails.
     pub async fn open(options: &Options) -> Result<Self> {
         let place = place::inside::enter(options.loopback())?;
-        let hosts = match place {
-            Place::Namespaces => {
-                place::inside::settle().await?;
-                Some(Hosts::open().await?)
-            }
-            Place::Loopback(_) => None,
-        };
-        Ok(Self { place, hosts })
+        if place == Place::Namespaces {
+            place::inside::settle().await?;
+            Hosts::create_bridge().await?;
+        }
+        Ok(Self { place })
     }
 
     /// Runs all chosen faults. Prints and writes the table after each fault.
     ///
     /// # Errors
     /// If the report cannot be written.
-    pub async fn run(&mut self, options: &Options, report: &mut Report) -> Result<()> {
+    pub async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let real = options.spark.is_some();
         let spark = if real {
             "a real Spark"
@@ -123,18 +119,8 @@ impl Session {
 
     /// Runs one fault and writes its history. If the fault is not passed in time, also writes the
     /// logs of the nodes.
-    async fn row(&mut self, fault: Fault, options: &Options, seed: u64) -> Result<Row> {
-        let hosts = match (self.hosts.take(), &self.place) {
-            // An aborted run did not return the hosts.
-            (None, Place::Namespaces) => {
-                let mut hosts = Hosts::reopened();
-                hosts.heal_all().await?;
-                Some(hosts)
-            }
-            (hosts, _) => hosts,
-        };
-        let (done, hosts) = row::run(fault, options, &self.place, seed, hosts).await?;
-        self.hosts = hosts;
+    async fn row(&self, fault: Fault, options: &Options, seed: u64) -> Result<Row> {
+        let done = row::run(fault, options, &self.place, seed).await?;
         let dir = &options.report;
         fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
         file::write(

@@ -106,7 +106,7 @@ impl Session {
     /// # Errors
     /// If a name is unknown, or the output cannot be written.
     pub async fn prove(
-        &mut self,
+        &self,
         options: &Options,
         only: &[String],
         runs: Option<usize>,
@@ -138,12 +138,7 @@ impl Session {
     }
 
     /// Runs a case until the checkers detect it. Says how they did, or how the last run ended.
-    async fn detect(
-        &mut self,
-        options: &Options,
-        case: &Case,
-        runs: usize,
-    ) -> Result<String, String> {
+    async fn detect(&self, options: &Options, case: &Case, runs: usize) -> Result<String, String> {
         let mut options = options.clone();
         options.injections = case.injections;
         options.slots = case.slots.or(options.slots);

@@ -59,12 +59,7 @@ impl Rig {
     ///
     /// # Errors
     /// If something does not start.
-    pub(super) async fn start(
-        fault: Fault,
-        options: &Options,
-        place: &Place,
-        hosts: Option<Hosts>,
-    ) -> Result<Self> {
+    pub(super) async fn start(fault: Fault, options: &Options, place: &Place) -> Result<Self> {
         let backend = SparkBackend::start(options, place).await?;
         let nodes = if fault == Fault::FailPoints {
             1
@@ -78,7 +73,7 @@ impl Rig {
             None if fault == Fault::FailPoints => FAIL_POINT_SLOTS,
             None => DEFAULT_SLOTS,
         };
-        let mut ground = Ground::new(fault, options, hosts)?;
+        let mut ground = Ground::new(fault, options, place)?;
         let mut builder = Cluster::on(backend.address())
             .nodes(nodes)
             .isolated(MAX_SESSIONS)
@@ -138,8 +133,8 @@ impl Rig {
         Ok(port.parse()?)
     }
 
-    /// Ends all nodes. Returns the hosts for the next rig.
-    pub(super) async fn end(mut self) -> Option<Hosts> {
+    /// Ends all nodes.
+    pub(super) async fn end(mut self) {
         for id in self.cluster.running() {
             // The node may have ended already.
             let _ = self.cluster.kill9(id);
@@ -147,9 +142,6 @@ impl Rig {
         if let Some(disks) = &self.ground.disks {
             disks.close().await;
         }
-        let mut hosts = self.ground.hosts.take()?;
-        // Hosts that cannot be healed are not used again.
-        hosts.heal_all().await.is_ok().then_some(hosts)
     }
 }
 

@@ -19,7 +19,6 @@ use super::fault::MeasuredFrom;
 use super::log::LogReader;
 use super::options::Options;
 use super::place::Place;
-use super::place::hosts::Hosts;
 use super::referee::Referee;
 use super::report::{MIN_ACKNOWLEDGED, MIN_PROBES};
 use super::rig::Rig;
@@ -65,7 +64,7 @@ pub(super) struct FaultRun {
     pub(super) logs: BTreeMap<u64, String>,
 }
 
-/// Runs all injections of one fault. Returns the hosts for the next fault.
+/// Runs all injections of one fault.
 ///
 /// # Errors
 /// If the cluster does not start.
@@ -74,9 +73,8 @@ pub(super) async fn run(
     options: &Options,
     place: &Place,
     seed: u64,
-    hosts: Option<Hosts>,
-) -> Result<(FaultRun, Option<Hosts>)> {
-    let rig = Rig::start(fault, options, place, hosts).await?;
+) -> Result<FaultRun> {
+    let rig = Rig::start(fault, options, place).await?;
     let referee = rig.referee();
     let client_options = ClientOptions {
         seed,
@@ -129,7 +127,8 @@ pub(super) async fn run(
         evidence,
         logs: logs.collect(),
     };
-    Ok((done, rig.end().await))
+    rig.end().await;
+    Ok(done)
 }
 
 struct Run<'a> {

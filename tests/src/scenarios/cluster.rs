@@ -34,7 +34,7 @@ pub(super) struct Prove {
 impl Scenario for Prove {
     async fn run(&self, options: &Options, report: &mut Report) -> anyhow::Result<()> {
         let options = complete(&self.own, options);
-        let mut session = Session::open(&options).await?;
+        let session = Session::open(&options).await?;
         session.prove(&options, &self.only, self.runs, report).await
     }
 }

@@ -9,9 +9,9 @@ use tempfile::TempDir;
 
 use super::super::Fault;
 use super::super::options::Options;
-use super::clock_library;
 use super::disks::Disks;
 use super::hosts::Hosts;
+use super::{Place, clock_library};
 use crate::harness::ProcessOptions;
 
 /// The environment of all nodes of a cluster.
@@ -32,18 +32,14 @@ impl Ground {
     ///
     /// # Errors
     /// If no directory can be made.
-    pub(in super::super) fn new(
-        fault: Fault,
-        options: &Options,
-        hosts: Option<Hosts>,
-    ) -> Result<Self> {
+    pub(in super::super) fn new(fault: Fault, options: &Options, place: &Place) -> Result<Self> {
         let clocks = fault.on_own_clocks().then(tempfile::tempdir);
         let small = fault == Fault::DiskFull;
         let own_disks = fault.on_own_disks().then(|| Disks::open(small));
         let no_fsync = options.no_fsync.then(|| "eatmydata".to_owned());
         let off = options.safety_off.iter();
         Ok(Self {
-            hosts,
+            hosts: (*place == Place::Namespaces).then(Hosts::default),
             disks: own_disks.transpose()?,
             clocks: clocks.transpose()?,
             prefix: no_fsync.into_iter().collect(),
@@ -94,14 +90,6 @@ impl Ground {
         let new = clock.with_extension("new");
         std::fs::write(&new, format!("{seconds:+}\n"))?;
         Ok(std::fs::rename(new, clock)?)
-    }
-
-    /// The namespaces.
-    ///
-    /// # Errors
-    /// If there are none.
-    pub(in super::super) fn hosts(&mut self) -> Result<&mut Hosts> {
-        self.hosts.as_mut().context("nodes have no namespaces")
     }
 
     /// The file systems.

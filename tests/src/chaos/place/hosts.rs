@@ -7,7 +7,6 @@
 //! **Invariant:** each node's namespace has one table of rules, which is removed as a whole. No
 //! other rules are touched.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::process::Command;
@@ -22,33 +21,14 @@ const NETWORK: [u8; 3] = [198, 18, 77];
 /// Last byte of the address of clients and Spark.
 const BRIDGE_HOST: u8 = 254;
 const BRIDGE: &str = "br0";
-/// Folder where `ip` keeps namespaces, and the name prefix of the nodes' namespaces.
+/// Folder where `ip` keeps namespaces.
 const NAMESPACE_FOLDER: &str = "/run/netns";
-const NAMESPACE_PREFIX: &str = "node-";
 /// Queue number of the packet filter. Each namespace has its own queues.
 const QUEUE: &str = "7";
-
-/// A packet rule of one node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in super::super) enum Rule {
-    /// Drop all incoming packets.
-    NothingIn,
-    /// Drop all outgoing packets.
-    NothingOut,
-    /// Drop packets from these nodes.
-    NotFrom(Vec<u64>),
-    /// Drop packets to these nodes.
-    NotTo(Vec<u64>),
-    /// Drop packets to and from this port of Spark.
-    NotSpark(u16),
-    /// Drop this percentage of incoming packets.
-    Loss(u8),
-}
 
 /// The namespaces of the nodes.
 #[derive(Debug, Default)]
 pub(in super::super) struct Hosts {
-    made: BTreeSet<u64>,
     delays: Vec<(u64, GroupProcess)>,
 }
 
@@ -62,17 +42,12 @@ impl Hosts {
     ///
     /// # Errors
     /// If a tool fails.
-    pub(in super::super) async fn open() -> Result<Self> {
+    pub(in super::super) async fn create_bridge() -> Result<()> {
         let here = format!("{}/24", Self::here());
         run(&["ip", "link", "add", BRIDGE, "type", "bridge"]).await?;
         run(&["ip", "link", "set", BRIDGE, "up"]).await?;
         run(&["ip", "addr", "add", &here, "dev", BRIDGE]).await?;
-        Ok(Self::default())
-    }
-
-    /// Uses the existing bridge. Namespaces of nodes may exist too.
-    pub(in super::super) fn reopened() -> Self {
-        Self::default()
+        Ok(())
     }
 
     /// Creates the namespace of a node if necessary. Returns the options of a process that runs in
@@ -82,7 +57,10 @@ impl Hosts {
     /// If a tool fails, or the id is too high for an address.
     pub(in super::super) async fn process_options(&mut self, id: u64) -> Result<ProcessOptions> {
         let host = host(id)?;
-        if self.made.insert(id) && !Path::new(NAMESPACE_FOLDER).join(name(id)).exists() {
+        if Path::new(NAMESPACE_FOLDER).join(name(id)).exists() {
+            // An aborted run may have left rules.
+            self.heal(id).await?;
+        } else {
             let (space, port, own) = (name(id), format!("p{id}"), format!("{host}/24"));
             run(&["ip", "netns", "add", &space]).await?;
             let link = ["ip", "link", "add", &port, "type", "veth", "peer", "name"];
@@ -95,28 +73,41 @@ impl Hosts {
         Ok(ProcessOptions {
             host: Some(host),
             prefix: vec!["nsenter".into(), enter(id), "--".into()],
-            quiet: true,
             ..ProcessOptions::default()
         })
     }
 
-    /// Adds packet rules for a node.
+    /// Drops the packets of a node that match a rule: the chain `in` or `out`, and a condition of `nft`.
     ///
     /// # Errors
     /// If the packet filter refuses.
-    pub(in super::super) async fn rules(&self, id: u64, rules: &[Rule]) -> Result<()> {
+    pub(in super::super) async fn drop_packets(&self, id: u64, rules: &[&str]) -> Result<()> {
         let mut script = String::from(
             "add table inet chaos\n\
              add chain inet chaos in { type filter hook input priority -10; }\n\
              add chain inet chaos out { type filter hook output priority -10; }\n",
         );
         for rule in rules {
-            for line in lines(rule)? {
-                script.push_str(&format!("add rule inet chaos {line}\n"));
-            }
+            script.push_str(&format!("add rule inet chaos {rule} drop\n"));
         }
         run_with(&["nsenter", &enter(id), "nft", "-f", "-"], &script).await?;
         Ok(())
+    }
+
+    /// Drops a node's packets from and to these other nodes.
+    ///
+    /// # Errors
+    /// If the packet filter refuses.
+    pub(in super::super) async fn separate(&self, id: u64, others: &[u64]) -> Result<()> {
+        let addresses = others
+            .iter()
+            .map(|other| host(*other).map(|it| it.to_string()));
+        let list = addresses.collect::<Result<Vec<_>>>()?.join(", ");
+        let (from, to) = (
+            format!("in ip saddr {{ {list} }}"),
+            format!("out ip daddr {{ {list} }}"),
+        );
+        self.drop_packets(id, &[&from, &to]).await
     }
 
     /// Delays a node's incoming packets by `millis` ± `jitter` ms.
@@ -162,23 +153,6 @@ impl Hosts {
         Ok(())
     }
 
-    /// Removes all rules that an aborted run has left.
-    ///
-    /// # Errors
-    /// If a tool fails.
-    pub(in super::super) async fn heal_all(&mut self) -> Result<()> {
-        for entry in std::fs::read_dir(NAMESPACE_FOLDER)? {
-            let name = entry?.file_name();
-            let id = name
-                .to_str()
-                .and_then(|name| name.strip_prefix(NAMESPACE_PREFIX));
-            if let Some(id) = id.and_then(|id| id.parse().ok()) {
-                self.heal(id).await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Removes all rules, delays and limits of a node.
     ///
     /// # Errors
@@ -202,31 +176,8 @@ impl Hosts {
     }
 }
 
-fn lines(rule: &Rule) -> Result<Vec<String>> {
-    let list = |nodes: &[u64]| -> Result<String> {
-        let hosts: Vec<String> = nodes
-            .iter()
-            .map(|id| Ok(host(*id)?.to_string()))
-            .collect::<Result<_>>()?;
-        Ok(hosts.join(", "))
-    };
-    Ok(match rule {
-        Rule::NothingIn => vec!["in iif != lo drop".to_owned()],
-        Rule::NothingOut => vec!["out oif != lo drop".to_owned()],
-        Rule::NotFrom(nodes) => vec![format!("in ip saddr {{ {} }} drop", list(nodes)?)],
-        Rule::NotTo(nodes) => vec![format!("out ip daddr {{ {} }} drop", list(nodes)?)],
-        Rule::NotSpark(port) => vec![
-            format!("in tcp sport {port} drop"),
-            format!("out tcp dport {port} drop"),
-        ],
-        Rule::Loss(share) => {
-            vec![format!("in iif != lo numgen random mod 100 < {share} drop")]
-        }
-    })
-}
-
 fn name(id: u64) -> String {
-    format!("{NAMESPACE_PREFIX}{id}")
+    format!("node-{id}")
 }
 
 fn enter(id: u64) -> String {
@@ -243,24 +194,4 @@ fn host(id: u64) -> Result<IpAddr> {
 fn address(last: u8) -> IpAddr {
     let [a, b, c] = NETWORK;
     Ipv4Addr::new(a, b, c, last).into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rules_are_of_the_packet_filter() {
-        let of = |rule| lines(&rule).unwrap().join("; ");
-        assert_eq!(
-            of(Rule::NotFrom(vec![2, 3])),
-            "in ip saddr { 198.18.77.2, 198.18.77.3 } drop"
-        );
-        assert_eq!(
-            of(Rule::NotSpark(15002)),
-            "in tcp sport 15002 drop; out tcp dport 15002 drop"
-        );
-        assert!(of(Rule::Loss(30)).contains("mod 100 < 30"));
-        assert!(lines(&Rule::NotTo(vec![254])).is_err());
-    }
 }

@@ -1,12 +1,9 @@
 //! Network faults: packet rules in the nodes' namespaces, or, on the loopback interface, rules of
 //! the proxies between nodes.
 
-use std::time::Duration;
-
 use anyhow::{Result, bail};
 
 use super::super::act::NetworkFault;
-use super::super::place::hosts::Rule;
 use super::super::rig::Rig;
 use crate::harness::Flow;
 
@@ -15,34 +12,37 @@ use crate::harness::Flow;
 /// # Errors
 /// If the fault is impossible here.
 pub(super) async fn cut(rig: &mut Rig, fault: NetworkFault, seed: u64) -> Result<()> {
-    if rig.ground.hosts.is_none() {
+    let spark_port = rig.spark_port();
+    let Some(hosts) = &mut rig.ground.hosts else {
         return between_proxies(rig, fault);
-    }
-    let all = rig.cluster.ids();
-    let others = |node: u64| all.iter().copied().filter(|id| *id != node).collect();
-    let spark = rig.spark_port();
-    let hosts = rig.ground.hosts()?;
+    };
+    let (incoming, outgoing) = ("in iif != lo", "out oif != lo");
     match fault {
-        NetworkFault::Isolated(node) => {
-            let rules = [Rule::NothingIn, Rule::NothingOut];
-            hosts.rules(node, &rules).await
-        }
-        NetworkFault::Deaf(node) => hosts.rules(node, &[Rule::NothingIn]).await,
-        NetworkFault::Mute(node) => hosts.rules(node, &[Rule::NothingOut]).await,
+        NetworkFault::Isolated(node) => hosts.drop_packets(node, &[incoming, outgoing]).await,
+        NetworkFault::Deaf(node) => hosts.drop_packets(node, &[incoming]).await,
+        NetworkFault::Mute(node) => hosts.drop_packets(node, &[outgoing]).await,
         NetworkFault::Apart(one, other) => {
-            for (node, peer) in [(one, other), (other, one)] {
-                let rules = [Rule::NotFrom(vec![peer]), Rule::NotTo(vec![peer])];
-                hosts.rules(node, &rules).await?;
-            }
-            Ok(())
+            hosts.separate(one, &[other]).await?;
+            hosts.separate(other, &[one]).await
         }
         NetworkFault::FromNodes(node) => {
-            let rules = [Rule::NotFrom(others(node)), Rule::NotTo(others(node))];
-            hosts.rules(node, &rules).await
+            let mut others = rig.cluster.ids();
+            others.retain(|id| *id != node);
+            hosts.separate(node, &others).await
         }
-        NetworkFault::FromSpark(node) => hosts.rules(node, &[Rule::NotSpark(spark?)]).await,
+        NetworkFault::FromSpark(node) => {
+            let port = spark_port?;
+            let (from, to) = (
+                format!("in tcp sport {port}"),
+                format!("out tcp dport {port}"),
+            );
+            hosts.drop_packets(node, &[&from, &to]).await
+        }
         NetworkFault::Late(node, millis, jitter) => hosts.delay(node, millis, jitter, seed).await,
-        NetworkFault::Lossy(node, share) => hosts.rules(node, &[Rule::Loss(share)]).await,
+        NetworkFault::Lossy(node, share) => {
+            let some = format!("{incoming} numgen random mod 100 < {share}");
+            hosts.drop_packets(node, &[&some]).await
+        }
         NetworkFault::Slow(node, kbit) => hosts.rate(node, kbit).await,
     }
 }
@@ -55,15 +55,7 @@ fn between_proxies(rig: &Rig, fault: NetworkFault) -> Result<()> {
         NetworkFault::Mute(node) => others(node).for_each(|o| links.one_way(node, o, Flow::Held)),
         NetworkFault::Apart(one, other) => links.between(one, other, Flow::Held),
         NetworkFault::FromNodes(node) => links.around(node, Flow::Held),
-        NetworkFault::Late(node, millis, _) => {
-            links.around(node, Flow::Late(Duration::from_millis(millis)));
-        }
-        NetworkFault::Isolated(_)
-        | NetworkFault::FromSpark(_)
-        | NetworkFault::Lossy(..)
-        | NetworkFault::Slow(..) => {
-            bail!("not on the loopback interface: {fault:?}")
-        }
+        _ => bail!("not on the loopback interface: {fault:?}"),
     }
     Ok(())
 }
