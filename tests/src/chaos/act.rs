@@ -76,19 +76,19 @@ pub(super) struct Roles {
 impl Roles {
     /// Draws a follower that owns sessions. Falls back to any follower, then to the leader.
     pub(super) fn owner(&self, dice: &mut Dice) -> u64 {
-        let owner = pick(&self.owners, dice);
+        let owner = dice.one_of(&self.owners).copied();
         owner.or_else(|| self.follower(dice)).unwrap_or(self.leader)
     }
 
     /// Draws a follower.
     pub(super) fn follower(&self, dice: &mut Dice) -> Option<u64> {
         let followers: Vec<u64> = self.without(&[self.leader]);
-        pick(&followers, dice)
+        dice.one_of(&followers).copied()
     }
 
     /// Draws any node.
     pub(super) fn any(&self, dice: &mut Dice) -> u64 {
-        pick(&self.nodes, dice).unwrap_or(self.leader)
+        dice.one_of(&self.nodes).copied().unwrap_or(self.leader)
     }
 
     /// Draws a majority of the nodes, with or without the leader.
@@ -104,11 +104,6 @@ impl Roles {
         let others = self.nodes.iter().copied();
         others.filter(|id| !excluded.contains(id)).collect()
     }
-}
-
-fn pick(nodes: &[u64], dice: &mut Dice) -> Option<u64> {
-    let at = usize::try_from(dice.below(nodes.len() as u64)).ok()?;
-    nodes.get(at).copied()
 }
 
 impl Action {

@@ -3,7 +3,6 @@
 
 use super::Fault;
 use super::act::{Action, NetworkFault, Roles};
-use super::fault::Need;
 use super::place::Place;
 use crate::dice::Dice;
 
@@ -65,8 +64,7 @@ pub(super) fn acts(
             let lost = roles.owner(dice);
             // Not the leader: with a slow leader, hardly any statement ends before the power cut.
             let others = roles.without(&[lost, roles.leader]);
-            let at = usize::try_from(dice.below(others.len() as u64)).unwrap_or(0);
-            let slow = others.get(at).copied().unwrap_or(roles.leader);
+            let slow = dice.one_of(&others).copied().unwrap_or(roles.leader);
             vec![
                 Action::SlowSync(slow, SLOW_COPY_FSYNC_MS),
                 Action::Lose(roles.nodes.clone(), lost),
@@ -117,10 +115,9 @@ fn act(fault: Fault, roles: &Roles, dice: &mut Dice) -> Action {
             let one = follower(dice);
             // The other node may be the leader or a follower.
             let others = roles.without(&[one]);
-            let at = usize::try_from(dice.below(others.len() as u64)).unwrap_or(0);
             Action::Network(NetworkFault::Apart(
                 one,
-                others.get(at).copied().unwrap_or(one),
+                dice.one_of(&others).copied().unwrap_or(one),
             ))
         }
         Fault::RaftCut => Action::Network(NetworkFault::FromNodes(roles.any(dice))),
@@ -176,10 +173,7 @@ fn mixed(roles: &Roles, place: &Place, dice: &mut Dice) -> Vec<Action> {
         Fault::Loss,
         Fault::SlowFsync,
     ];
-    let here = |fault: &Fault| {
-        let mut needs = fault.needs().iter();
-        needs.all(|need| place.lacks(*need, false).is_none())
-    };
+    let here = |fault: &Fault| hindrance(*fault, place, false).is_none();
     faults.extend(more.into_iter().filter(here));
     dice.shuffle(&mut faults);
     let mut acts: Vec<Action> = Vec::new();
@@ -200,7 +194,7 @@ fn mixed(roles: &Roles, place: &Place, dice: &mut Dice) -> Vec<Action> {
 /// Returns why a fault cannot be injected here, or `None` if it can.
 pub(super) fn hindrance(fault: Fault, place: &Place, real: bool) -> Option<String> {
     let mut needs = fault.needs().iter().copied();
-    needs.find_map(|need: Need| place.lacks(need, real))
+    needs.find_map(|need| place.lacks(need, real))
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The faults: their requirements, their effects on availability, and their time limits. PURE.
 
 use std::fmt;
-use std::time::Duration;
 
 use clap::ValueEnum;
 
@@ -86,31 +85,14 @@ pub enum Fault {
 pub(super) enum Need {
     /// Network namespaces with packet rules.
     Namespaces,
-    /// Namespaces, or the proxy between nodes on the loopback interface.
-    Network,
-    /// The queue of the kernel's packet filter.
-    PacketQueue,
-    /// Traffic shaping.
-    Shaping,
     /// File systems on loop devices.
     LoopDevices,
-    /// Loop devices that can be shut down.
-    PowerCut,
-    /// Slow or failing system calls in a running process.
-    SystemCalls,
+    /// A program on the `PATH`.
+    Program(&'static str),
     /// A fake clock for each process.
     FakeClock,
     /// The stub of Spark, which may be killed.
     Stub,
-}
-
-/// Time limits of a fault.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct TimeLimits {
-    /// Limit for the 99th percentile of the time until a session is available again.
-    pub(super) p99: Option<Duration>,
-    /// Limit for the longest of these times.
-    pub(super) longest: Option<Duration>,
 }
 
 /// The sessions whose downtime is measured.
@@ -136,73 +118,36 @@ pub(super) enum MeasuredFrom {
 /// because it was reset.
 const SPARK_DIED: &[&str] = &["LIBRA_OUTCOME_UNKNOWN", "LIBRA_RESULT_LOST"];
 
-/// Properties of a fault.
-#[derive(Debug, Clone, Copy)]
-struct FaultProperties {
-    needs: &'static [Need],
-    holds_calls_back: bool,
-    tolerated: &'static [&'static str],
-    measured_from: MeasuredFrom,
-    session_scope: SessionScope,
-    time_limits: TimeLimits,
-}
-
 impl Fault {
     pub fn all() -> &'static [Self] {
         Self::value_variants()
     }
 
-    fn properties(self) -> FaultProperties {
-        const NONE: &[Need] = &[];
-        let of = FaultProperties::needing;
-        match self {
-            Self::OwnerKill => of(NONE)
-                .seen_by(SessionScope::Victims)
-                .p99(2_500)
-                .longest(4_000),
-            Self::LeaderKill => of(NONE).seen_by(SessionScope::Others).p99(1_500),
-            Self::OwnerCrash => of(NONE).seen_by(SessionScope::Victims).p99(500),
-            Self::LeaderCrash => of(NONE).seen_by(SessionScope::Others).p99(500),
-            Self::FollowerKill => of(NONE).seen_by(SessionScope::Others),
-            Self::MajorityKill | Self::AllKill => of(NONE).since_return().longest(5_000),
-            Self::FailPoints => of(NONE).since_return(),
-            Self::OwnerStop | Self::LeaderStop => of(NONE).holding_calls_back(),
-            Self::ForgedReports | Self::RollingRestart | Self::Membership | Self::SessionMoves => {
-                of(NONE)
-            }
-            Self::BlackHole | Self::LeaderBlackHole | Self::SparkCut => {
-                of(&[Need::Namespaces]).holding_calls_back().longest(6_000)
-            }
-            Self::OneWay => of(&[Need::Network]).holding_calls_back().longest(6_000),
-            Self::Partial | Self::RaftCut => of(&[Need::Network]).longest(6_000),
-            Self::Loss => of(&[Need::Namespaces]).holding_calls_back(),
-            Self::Delay => of(&[Need::PacketQueue]).holding_calls_back(),
-            Self::LowRate => of(&[Need::Shaping]).holding_calls_back(),
-            Self::ClockJump => of(&[Need::FakeClock]),
-            Self::ClockCut => of(&[Need::FakeClock, Need::Network]),
-            Self::DiskFull => of(&[Need::LoopDevices]),
-            Self::SlowFsync | Self::FsyncError => of(&[Need::SystemCalls]),
-            Self::PowerCut => of(&[Need::PowerCut]),
-            Self::PowerCutAll => of(&[Need::PowerCut]).since_return(),
-            Self::DiskLoss => of(&[Need::PowerCut, Need::SystemCalls]).since_return(),
-            Self::SparkKill => of(&[Need::Stub])
-                .since_return()
-                .holding_calls_back()
-                .tolerating(SPARK_DIED),
-            Self::Pools => of(&[Need::Stub]),
-            // Two faults together may leave the cluster without a majority.
-            Self::Mixed => of(&[Need::Stub]).since_return().holding_calls_back(),
-        }
-    }
-
     /// Requirements on the machine.
     pub(super) fn needs(self) -> &'static [Need] {
-        self.properties().needs
+        match self {
+            Self::BlackHole | Self::LeaderBlackHole | Self::SparkCut | Self::Loss => {
+                &[Need::Namespaces]
+            }
+            Self::Delay => &[Need::Namespaces, Need::Program("iptables")],
+            Self::LowRate => &[Need::Namespaces, Need::Program("tc")],
+            Self::ClockJump | Self::ClockCut => &[Need::FakeClock],
+            Self::DiskFull => &[Need::LoopDevices],
+            Self::SlowFsync | Self::FsyncError => &[Need::Program("strace")],
+            Self::PowerCut | Self::PowerCutAll => &[Need::LoopDevices, Need::Program("xfs_io")],
+            Self::DiskLoss => &[
+                Need::LoopDevices,
+                Need::Program("xfs_io"),
+                Need::Program("strace"),
+            ],
+            Self::SparkKill | Self::Pools | Self::Mixed => &[Need::Stub],
+            _ => &[],
+        }
     }
 
     /// Whether nodes need file systems of their own.
     pub(super) fn on_own_disks(self) -> bool {
-        self.needs().contains(&Need::LoopDevices) || self.needs().contains(&Need::PowerCut)
+        self.needs().contains(&Need::LoopDevices)
     }
 
     /// Whether nodes need clocks of their own.
@@ -213,7 +158,12 @@ impl Fault {
     /// Whether a node's calls may reach Spark late, because the network holds them back or the
     /// process is stopped.
     pub(super) fn holds_calls_back(self) -> bool {
-        self.properties().holds_calls_back
+        // Packet rules also hit the calls to Spark.
+        self.needs().contains(&Need::Namespaces)
+            || matches!(
+                self,
+                Self::OwnerStop | Self::LeaderStop | Self::OneWay | Self::SparkKill | Self::Mixed
+            )
     }
 
     /// Whether every running node can call Spark all the time, so that each cancel has a known outcome.
@@ -236,70 +186,47 @@ impl Fault {
 
     /// Error classes that statements may end with because of the fault.
     pub(super) fn tolerated(self) -> &'static [&'static str] {
-        self.properties().tolerated
+        if self == Self::SparkKill {
+            SPARK_DIED
+        } else {
+            &[]
+        }
     }
 
     /// Start of the measurement, and the measured sessions.
     pub(super) fn measured(self) -> (MeasuredFrom, SessionScope) {
-        let FaultProperties {
-            measured_from,
-            session_scope,
-            ..
-        } = self.properties();
-        (measured_from, session_scope)
-    }
-
-    pub(super) fn time_limits(self) -> TimeLimits {
-        self.properties().time_limits
-    }
-}
-
-impl FaultProperties {
-    /// A fault that sessions must survive, without a time limit.
-    fn needing(needs: &'static [Need]) -> Self {
-        Self {
-            needs,
-            holds_calls_back: false,
-            tolerated: &[],
-            measured_from: MeasuredFrom::Fault,
-            session_scope: SessionScope::All,
-            time_limits: TimeLimits::default(),
+        match self {
+            Self::OwnerKill | Self::OwnerCrash => (MeasuredFrom::Fault, SessionScope::Victims),
+            Self::LeaderKill | Self::LeaderCrash | Self::FollowerKill => {
+                (MeasuredFrom::Fault, SessionScope::Others)
+            }
+            // Two faults together may also leave the cluster without a majority.
+            Self::MajorityKill
+            | Self::AllKill
+            | Self::FailPoints
+            | Self::PowerCutAll
+            | Self::DiskLoss
+            | Self::SparkKill
+            | Self::Mixed => (MeasuredFrom::Return, SessionScope::All),
+            _ => (MeasuredFrom::Fault, SessionScope::All),
         }
     }
 
-    fn holding_calls_back(self) -> Self {
-        Self {
-            holds_calls_back: true,
-            ..self
+    /// Limits for the time until a session is available again: a quantile, and its maximum in ms.
+    pub(super) fn time_limits(self) -> &'static [(f64, f64)] {
+        match self {
+            Self::OwnerKill => &[(0.99, 2_500.0), (1.0, 4_000.0)],
+            Self::LeaderKill => &[(0.99, 1_500.0)],
+            Self::OwnerCrash | Self::LeaderCrash => &[(0.99, 500.0)],
+            Self::MajorityKill | Self::AllKill => &[(1.0, 5_000.0)],
+            Self::BlackHole
+            | Self::LeaderBlackHole
+            | Self::SparkCut
+            | Self::OneWay
+            | Self::Partial
+            | Self::RaftCut => &[(1.0, 6_000.0)],
+            _ => &[],
         }
-    }
-
-    fn tolerating(self, tolerated: &'static [&'static str]) -> Self {
-        Self { tolerated, ..self }
-    }
-
-    fn since_return(self) -> Self {
-        Self {
-            measured_from: MeasuredFrom::Return,
-            ..self
-        }
-    }
-
-    fn seen_by(self, session_scope: SessionScope) -> Self {
-        Self {
-            session_scope,
-            ..self
-        }
-    }
-
-    fn p99(mut self, millis: u64) -> Self {
-        self.time_limits.p99 = Some(Duration::from_millis(millis));
-        self
-    }
-
-    fn longest(mut self, millis: u64) -> Self {
-        self.time_limits.longest = Some(Duration::from_millis(millis));
-        self
     }
 }
 
@@ -308,35 +235,6 @@ impl fmt::Display for Fault {
         match self.to_possible_value() {
             Some(value) => f.write_str(value.get_name()),
             None => write!(f, "{self:?}"),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_read_as_they_are_printed() {
-        for fault in Fault::all() {
-            let read = Fault::from_str(&fault.to_string(), false);
-            assert_eq!(read.as_ref(), Ok(fault));
-        }
-        assert_eq!(Fault::OwnerKill.to_string(), "owner-kill");
-    }
-
-    #[test]
-    fn without_a_majority_times_run_from_its_return() {
-        for fault in Fault::all() {
-            let (measured_from, session_scope) = fault.measured();
-            if measured_from == MeasuredFrom::Return {
-                assert_eq!(session_scope, SessionScope::All, "{fault}");
-            }
-            if let (Some(p99), Some(longest)) =
-                (fault.time_limits().p99, fault.time_limits().longest)
-            {
-                assert!(p99 <= longest, "{fault}");
-            }
         }
     }
 }

@@ -48,7 +48,7 @@ use crate::evidence::file::{self, Head};
 use crate::report::Report;
 use place::Place;
 use place::hosts::Hosts;
-use report::{Machine, Table};
+use report::{Table, machine};
 
 /// One run of the program.
 #[derive(Debug)]
@@ -83,9 +83,13 @@ impl Session {
             "a stub of Spark Connect with a ledger"
         };
         let mut table = Table {
-            machine: Machine::here(self.place.to_string(), spark.to_owned()),
-            nodes: options.nodes,
-            command: command(options),
+            setup: format!(
+                "{} nodes, {}; {spark}. {}.\n\n`{}`",
+                options.nodes,
+                self.place,
+                machine(),
+                command(options)
+            ),
             rows: Vec::new(),
             not_run: BTreeMap::new(),
         };

@@ -5,13 +5,13 @@
 //!
 //! **Invariant:** "not found out" and "not run" are reported as such. Neither is a proof.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 
 use anyhow::{Result, ensure};
 
+use super::fault::Need;
 use super::options::Options;
-use super::place::Place;
-use super::report::Row;
 use super::{Fault, Session};
 use crate::checkers::Verdict;
 use crate::report::Report;
@@ -23,80 +23,33 @@ struct Case {
     fault: Fault,
     injections: usize,
     runs: usize,
-    /// Number of slots, if the default would hide the missing check.
-    slots: Option<u64>,
 }
 
-/// Few slots: the clients need sometimes more, sometimes fewer.
+const fn case(off: &'static str, fault: Fault, injections: usize, runs: usize) -> Case {
+    Case {
+        off,
+        fault,
+        injections,
+        runs,
+    }
+}
+
+/// The default number of slots would hide a missing limit. With these, the clients need sometimes more, sometimes fewer.
 const SCARCE_SLOTS: u64 = 4;
 
 /// Name of the case without fsync. All other names are safety checks of the coordinator.
 const FSYNC: &str = "fsync";
 
 const CASES: &[Case] = &[
-    Case {
-        off: FSYNC,
-        fault: Fault::PowerCutAll,
-        injections: 2,
-        runs: 2,
-        slots: None,
-    },
-    Case {
-        off: "sync-before-ack",
-        fault: Fault::PowerCutAll,
-        injections: 4,
-        runs: 3,
-        slots: None,
-    },
-    Case {
-        off: "copies-before-end",
-        fault: Fault::DiskLoss,
-        injections: 4,
-        runs: 3,
-        slots: None,
-    },
-    Case {
-        off: "read-index",
-        fault: Fault::LeaderKill,
-        injections: 2,
-        runs: 2,
-        slots: None,
-    },
-    Case {
-        off: "operation-id-first",
-        fault: Fault::OwnerKill,
-        injections: 5,
-        runs: 3,
-        slots: None,
-    },
-    Case {
-        off: "monotonic-lease",
-        fault: Fault::ClockCut,
-        injections: 4,
-        runs: 3,
-        slots: None,
-    },
-    Case {
-        off: "quorum-renewal",
-        fault: Fault::RaftCut,
-        injections: 5,
-        runs: 3,
-        slots: None,
-    },
-    Case {
-        off: "epoch-check",
-        fault: Fault::SessionMoves,
-        injections: 3,
-        runs: 3,
-        slots: None,
-    },
-    Case {
-        off: "slot-referee",
-        fault: Fault::OwnerKill,
-        injections: 2,
-        runs: 2,
-        slots: Some(SCARCE_SLOTS),
-    },
+    case(FSYNC, Fault::PowerCutAll, 2, 2),
+    case("sync-before-ack", Fault::PowerCutAll, 4, 3),
+    case("copies-before-end", Fault::DiskLoss, 4, 3),
+    case("read-index", Fault::LeaderKill, 2, 2),
+    case("operation-id-first", Fault::OwnerKill, 5, 3),
+    case("monotonic-lease", Fault::ClockCut, 4, 3),
+    case("quorum-renewal", Fault::RaftCut, 5, 3),
+    case("epoch-check", Fault::SessionMoves, 3, 3),
+    case("slot-referee", Fault::OwnerKill, 2, 2),
 ];
 
 impl Session {
@@ -122,7 +75,11 @@ impl Session {
         let wanted = |case: &&Case| only.is_empty() || only.iter().any(|name| name == case.off);
         for case in CASES.iter().filter(wanted) {
             let name = format!("{} off, {}", case.off, case.fault);
-            if let Some(why) = missing(case, &self.place) {
+            let mut missing = super::draw::hindrance(case.fault, &self.place, false);
+            if case.off == FSYNC {
+                missing = missing.or(self.place.lacks(Need::Program("eatmydata"), false));
+            }
+            if let Some(why) = missing {
                 report.inconclusive(format!("{name}: not run: {why}"));
                 continue;
             }
@@ -141,7 +98,9 @@ impl Session {
     async fn detect(&self, options: &Options, case: &Case, runs: usize) -> Result<String, String> {
         let mut options = options.clone();
         options.injections = case.injections;
-        options.slots = case.slots.or(options.slots);
+        if case.off == "slot-referee" {
+            options.slots = Some(SCARCE_SLOTS);
+        }
         options.report = options.report.join(format!("without-{}", case.off));
         if case.off == FSYNC {
             options.no_fsync = true;
@@ -153,8 +112,8 @@ impl Session {
             let seed = options.seed.wrapping_add(run as u64 - 1);
             last = match self.row(case.fault, &options, seed).await {
                 Ok(row) if row.verdict == Verdict::Violated => {
-                    let checks = seen_by(&row).join(", ");
-                    return Ok(format!("found out in run {run} of {runs}, by {checks}"));
+                    let classes: BTreeSet<_> = row.violations.iter().map(|it| it.class).collect();
+                    return Ok(format!("found out in run {run} of {runs}, as {classes:?}"));
                 }
                 Ok(row) => row.verdict.to_string(),
                 Err(error) => format!("{error:#}"),
@@ -162,21 +121,6 @@ impl Session {
         }
         Err(format!("NOT found out in {runs} runs; the last: {last}"))
     }
-}
-
-fn seen_by(row: &Row) -> Vec<String> {
-    let broken = row.findings.iter();
-    let broken = broken.filter(|finding| finding.verdict == Verdict::Violated);
-    broken.map(|finding| finding.check.to_string()).collect()
-}
-
-fn missing(case: &Case, place: &Place) -> Option<String> {
-    let here = super::draw::hindrance(case.fault, place, false);
-    let tool = || {
-        let gone = case.off == FSYNC && !super::place::tool::exists("eatmydata");
-        gone.then(|| "eatmydata is not installed".to_owned())
-    };
-    here.or_else(tool)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Check, Class, Finding, Violation};
+use super::{Class, Finding, Violation};
 use crate::evidence::Evidence;
 
 /// Number of final requests that each node must answer.
@@ -36,5 +36,5 @@ pub(super) fn check(evidence: &Evidence) -> Finding {
         note(format!("nodes stand at different indexes: {indexes:?}"));
     }
     let unseen = evidence.nodes.is_empty();
-    Finding::of(Check::Agreement, violations).unless(unseen, "no node was asked at the end")
+    Finding::of(violations).unless(unseen, "no node was asked at the end")
 }

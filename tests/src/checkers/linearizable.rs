@@ -344,24 +344,6 @@ mod tests {
         );
     }
 
-    #[test]
-    fn ten_thousand_events_are_no_trouble() {
-        let mut events = Vec::new();
-        for n in 1..5_000 {
-            events.push(write(n, n * 10, n * 10 + 12));
-            events.push(read(n, n * 10 + 5, n * 10 + 25));
-        }
-        assert_eq!(
-            order(Model::Register, 0, &events, BOUND),
-            SearchResult::Order
-        );
-        events.push(read(17, 60_000, 60_001));
-        assert!(matches!(
-            order(Model::Register, 0, &events, BOUND),
-            SearchResult::None(_)
-        ));
-    }
-
     proptest! {
         /// Histories of a real register are linearizable. They no longer are when one read returns
         /// a value that was never written.

@@ -34,7 +34,7 @@ mod tests;
 pub(crate) use rates::{Minimums, gaps};
 pub(crate) use reads::FIRST;
 pub use states::speakers;
-pub(crate) use verdict::{Check, Finding};
+pub(crate) use verdict::Finding;
 pub use verdict::{Class, Verdict, Violation};
 pub use writes::Write;
 
@@ -58,24 +58,13 @@ fn judge(evidence: &Evidence) -> Vec<Violation> {
 
 /// Runs all checks for a cluster of several nodes.
 pub(crate) fn findings(evidence: &Evidence, minimums: &Minimums) -> Vec<Finding> {
-    let all = judge(evidence);
-    let of = |check: Check| {
-        let violations = all.iter().filter(|v| v.class.check() == check);
-        Finding::of(check, violations.cloned().collect())
-    };
-    let mut findings = vec![
-        of(Check::Lost),
-        of(Check::Doubled),
-        of(Check::Ends),
-        of(Check::States).unless(evidence.log.is_empty(), "nothing was read of the log"),
-        of(Check::Bytes),
-    ];
-    let unseen = evidence.slots_whole.is_none();
-    findings.push(of(Check::Slots).unless(unseen, "not tried whether a slot was leaked"));
-    if writes::were_submitted(evidence) {
-        findings.push(of(Check::Writes));
-    }
-    findings.push(reads::check(evidence));
+    let promises = Finding::of(judge(evidence))
+        .unless(evidence.log.is_empty(), "nothing was read of the log")
+        .unless(
+            evidence.slots_whole.is_none(),
+            "not tried whether a slot was leaked",
+        );
+    let mut findings = vec![promises, reads::check(evidence)];
     if !evidence.shares.is_empty() {
         findings.push(pools::check(evidence));
     }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Check, Class, Finding, Violation};
+use super::{Class, Finding, Violation};
 use crate::evidence::Evidence;
 
 /// Minimum running time of all statements together, in ms. With less, the check is inconclusive.
@@ -31,7 +31,7 @@ pub(super) fn check(evidence: &Evidence) -> Finding {
             violations.push(Violation::new(Class::Share, None, text));
         }
     }
-    Finding::of(Check::Pools, violations).unless(
+    Finding::of(violations).unless(
         all < MIN_STATEMENT_MS,
         format!("pools were busy for {all} statement-milliseconds only"),
     )

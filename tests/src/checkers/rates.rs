@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Check, Class, Finding, Violation, acknowledged};
+use super::{Class, Finding, Violation, acknowledged};
 use crate::evidence::{Evidence, Injection, Micros, Served};
 
 /// Minimum load. A run with less is inconclusive.
@@ -25,7 +25,7 @@ pub(super) fn check(evidence: &Evidence, minimums: &Minimums) -> Finding {
     }
     let lacking = lacking(evidence, minimums);
     let lacks = !lacking.is_empty();
-    Finding::of(Check::Rates, violations).unless(lacks, lacking.join("; "))
+    Finding::of(violations).unless(lacks, lacking.join("; "))
 }
 
 fn lacking(evidence: &Evidence, minimums: &Minimums) -> Vec<String> {

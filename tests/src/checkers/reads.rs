@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::linearizable::{Event, Model, Operation, SearchResult, order};
-use super::{Check, Class, Finding, Violation};
+use super::{Class, Finding, Violation};
 use crate::evidence::{Answer, Evidence, Micros, Outcome, Span, Submitted};
 use libra_proto::types::JobId;
 
@@ -33,7 +33,7 @@ pub(super) fn check(evidence: &Evidence) -> Finding {
     } else {
         format!("the search was broken off for {}", unknown.join(", "))
     };
-    Finding::of(Check::Reads, violations).unless(!unknown.is_empty() || reads == 0, why)
+    Finding::of(violations).unless(!unknown.is_empty() || reads == 0, why)
 }
 
 /// Initial value of every register.

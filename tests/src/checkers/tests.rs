@@ -1,11 +1,10 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::dice::Dice;
 use crate::evidence::{
-    Dialect, Execution, Executions, ExpectedEnd, FinalNodeState, Injection, Kind, LeaseSeen,
-    Logged, LoggedWhat, NewestSeen, Outcome, OwnerSeen, Reading, RegisterRead, RegisterWrite, Seen,
-    Served, Share, Span, Submitted, Work,
+    Dialect, Execution, Executions, ExpectedEnd, FinalNodeState, Injection, LeaseSeen, Logged,
+    LoggedWhat, NewestSeen, Outcome, OwnerSeen, Reading, RegisterRead, RegisterWrite, Seen, Served,
+    Share, Span, Submitted, Work,
 };
 use crate::harness::{State, Statement};
 use crate::stub::speakers::Turn;
@@ -14,16 +13,6 @@ use crate::stub::speakers::Turn;
 struct Run {
     evidence: Evidence,
     work: Work,
-}
-
-fn short_work() -> Work {
-    let mut dice = Dice::new(1, 1);
-    loop {
-        let work = Work::draw(Dialect::Stub, &mut dice);
-        if work.kind == Kind::Short && work.key.is_some() {
-            return work;
-        }
-    }
 }
 
 fn span(began: u64, ended: u64) -> Span {
@@ -42,7 +31,7 @@ fn statement(job: &str, code: &str, operation: &str, state: &str) -> Statement {
 
 impl Run {
     fn well() -> Self {
-        let work = short_work();
+        let work = Work::probe(Dialect::Stub, 0);
         let mut run = Self {
             evidence: Evidence {
                 finals: vec![statement("job-1", &work.code, "op", "succeeded")],
@@ -579,20 +568,16 @@ fn detects_an_end_committed_by_a_former_owner() {
 
 #[test]
 fn a_log_of_which_nothing_was_read_is_no_pass() {
-    let minimums = Minimums {
-        injections: 0,
-        served: 0,
-        acknowledged: 0,
-    };
-    let states = |evidence: &Evidence| {
-        let found = findings(evidence, &minimums);
-        let of_states = found.into_iter().find(|f| f.check == Check::States);
-        of_states.map(|finding| finding.verdict)
+    let verdict = |run: &Run| {
+        findings(&run.evidence, &Minimums::default())
+            .remove(0)
+            .verdict
     };
     let mut run = Run::well();
-    assert_eq!(states(&run.evidence), Some(Verdict::Pass));
+    run.evidence.slots_whole = Some(Ok(()));
+    assert_eq!(verdict(&run), Verdict::Pass);
     run.evidence.log.clear();
-    assert!(matches!(states(&run.evidence), Some(Verdict::Unknown(_))));
+    assert!(matches!(verdict(&run), Verdict::Unknown(_)));
 }
 
 #[test]

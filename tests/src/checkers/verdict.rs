@@ -81,48 +81,6 @@ pub enum Class {
     Odd,
 }
 
-impl Class {
-    /// The check that finds this class of violation.
-    #[must_use]
-    pub fn check(self) -> Check {
-        match self {
-            Self::Lost => Check::Lost,
-            Self::Doubled | Self::Key => Check::Doubled,
-            Self::WrongEnd | Self::Phantom | Self::Odd => Check::Ends,
-            Self::Written => Check::Writes,
-            Self::Back | Self::Owners => Check::States,
-            Self::Bytes => Check::Bytes,
-            Self::Slots => Check::Slots,
-            Self::Share => Check::Pools,
-            Self::Stale => Check::Reads,
-            Self::Differs => Check::Agreement,
-            Self::Never => Check::Rates,
-        }
-    }
-}
-
-impl fmt::Display for Class {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Lost => "lost",
-            Self::Doubled => "run twice",
-            Self::Back => "back",
-            Self::Owners => "two owners",
-            Self::WrongEnd => "wrong end",
-            Self::Written => "written",
-            Self::Bytes => "bytes",
-            Self::Slots => "slots",
-            Self::Share => "share",
-            Self::Key => "key",
-            Self::Phantom => "phantom",
-            Self::Stale => "stale",
-            Self::Differs => "differs",
-            Self::Never => "never served again",
-            Self::Odd => "odd answer",
-        })
-    }
-}
-
 /// One broken promise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
@@ -146,60 +104,25 @@ impl Violation {
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let job = self.job.as_deref().unwrap_or("-");
-        write!(f, "{} {job}: {}", self.class, self.text)
-    }
-}
-
-/// A check of a run. `I1` to `I10` are the invariants in ARCHITECTURE.md.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Check {
-    /// I2, I10: every acknowledged statement exists and has ended.
-    Lost,
-    /// I3: no statement ran twice.
-    Doubled,
-    /// I3, I8: every statement ended as expected.
-    Ends,
-    /// I3: written rows match the reported states.
-    Writes,
-    /// I1, I4: states never go backwards, and each epoch has one owner.
-    States,
-    /// I5: results are correct and never change.
-    Bytes,
-    /// I6: reads are linearizable.
-    Reads,
-    /// I7: slots are never exceeded or leaked.
-    Slots,
-    /// I7: pools get their shares.
-    Pools,
-    /// I9: at the end, all nodes have the same registry and respond.
-    Agreement,
-    /// There was enough load for a verdict, and all sessions recovered.
-    Rates,
-}
-
-impl fmt::Display for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&format!("{self:?}").to_lowercase())
+        write!(f, "{:?} {job}: {}", self.class, self.text)
     }
 }
 
 /// Result of one check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
-    pub check: Check,
-    pub verdict: Verdict,
-    pub violations: Vec<Violation>,
+pub(crate) struct Finding {
+    pub(crate) verdict: Verdict,
+    pub(crate) violations: Vec<Violation>,
 }
 
 impl Finding {
-    pub(super) fn of(check: Check, violations: Vec<Violation>) -> Self {
+    pub(super) fn of(violations: Vec<Violation>) -> Self {
         let verdict = if violations.is_empty() {
             Verdict::Pass
         } else {
             Verdict::Violated
         };
         Self {
-            check,
             verdict,
             violations,
         }
@@ -228,11 +151,5 @@ mod tests {
         assert_eq!(Verdict::Violated.and(&unknown()), Verdict::Violated);
         let codes = [Verdict::Pass, Verdict::Violated, unknown()].map(|v| v.exit_code());
         assert_eq!(codes, [0, 1, 2]);
-    }
-
-    #[test]
-    fn a_check_without_evidence_is_unknown() {
-        let finding = Finding::of(Check::Lost, vec![]).unless(true, "why");
-        assert_eq!(finding.verdict, Verdict::Unknown("why".to_owned()));
     }
 }

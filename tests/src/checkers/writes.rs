@@ -95,9 +95,3 @@ pub(super) fn check(evidence: &Evidence) -> Vec<Violation> {
     }
     violations
 }
-
-/// Whether any writing statement was submitted.
-pub(super) fn were_submitted(evidence: &Evidence) -> bool {
-    let mut submits = evidence.history.submits.iter();
-    submits.any(|submit| matches!(submit.work.wants, ExpectedEnd::Written(_)))
-}

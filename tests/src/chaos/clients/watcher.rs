@@ -15,8 +15,7 @@ const PAUSE_MS: u64 = 25;
 
 pub(super) async fn run(calls: Calls, sessions: Vec<String>, mut dice: Dice, stop: Stop) {
     while !*stop.borrow() {
-        let at = usize::try_from(dice.below(sessions.len() as u64)).unwrap_or(0);
-        let Some(session) = sessions.get(at) else {
+        let Some(session) = dice.one_of(&sessions) else {
             return;
         };
         match dice.below(4) {

@@ -46,15 +46,9 @@ impl Place {
             Self::Loopback(why) => Some(format!("needs network namespaces: {why}")),
         };
         match need {
-            Need::Network => None,
             Need::Namespaces => namespaces(),
-            Need::PacketQueue => namespaces().or_else(|| without("iptables")),
-            Need::Shaping => namespaces().or_else(|| without("tc")),
             Need::LoopDevices => namespaces().or_else(|| without("mkfs.ext4")),
-            Need::PowerCut => namespaces()
-                .or_else(|| without("mkfs.ext4"))
-                .or_else(|| without("xfs_io")),
-            Need::SystemCalls => without("strace"),
+            Need::Program(name) => without(name),
             Need::FakeClock => clock_library()
                 .is_none()
                 .then(|| "libfaketime is not installed".to_owned()),
