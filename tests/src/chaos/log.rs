@@ -10,7 +10,6 @@ use libra_proto::admin::WatchEventsRequest;
 use libra_proto::admin::watch_events_request::Begin;
 use libra_proto::events::{Event, EventKind, Position, event};
 use tokio::time::timeout;
-use tonic::Code;
 
 use crate::evidence::{Logged, LoggedWhat};
 use crate::harness::Cluster;
@@ -31,13 +30,6 @@ const KINDS: [EventKind; 3] = [
 pub(super) struct LogReader {
     read: Option<Position>,
     events: Vec<Logged>,
-}
-
-/// Why reading the log failed.
-enum ReadError {
-    /// The node no longer has these events.
-    Gone,
-    Failed(anyhow::Error),
 }
 
 impl LogReader {
@@ -61,24 +53,17 @@ impl LogReader {
             for id in cluster.running() {
                 match self.read_on(cluster, id, after).await {
                     Ok(()) => return Ok(()),
-                    Err(ReadError::Gone) => {}
-                    Err(ReadError::Failed(error)) => failed = error,
+                    Err(error) => failed = error,
                 }
             }
         }
         Err(failed.context("reading the log by its events"))
     }
 
-    async fn read_on(
-        &mut self,
-        cluster: &Cluster,
-        id: u64,
-        after: Option<Position>,
-    ) -> Result<(), ReadError> {
+    async fn read_on(&mut self, cluster: &Cluster, id: u64, after: Option<Position>) -> Result<()> {
         let read = timeout(READ_WITHIN, read(cluster, id, after)).await;
-        let read =
-            read.map_err(|_| ReadError::Failed(anyhow!("node {id}: not within {READ_WITHIN:?}")));
-        let (events, reached) = read??;
+        let (events, reached) =
+            read.with_context(|| format!("node {id}: not within {READ_WITHIN:?}"))??;
         let new = |logged: &Logged| {
             let at = (logged.index, logged.ordinal);
             self.read.is_none_or(|read| at > (read.index, read.ordinal))
@@ -89,26 +74,11 @@ impl LogReader {
     }
 }
 
-impl From<anyhow::Error> for ReadError {
-    fn from(error: anyhow::Error) -> Self {
-        Self::Failed(error)
-    }
-}
-
-impl From<tonic::Status> for ReadError {
-    fn from(status: tonic::Status) -> Self {
-        match status.code() {
-            Code::OutOfRange => Self::Gone,
-            _ => Self::Failed(status.into()),
-        }
-    }
-}
-
 async fn read(
     cluster: &Cluster,
     id: u64,
     after: Option<Position>,
-) -> Result<(Vec<Logged>, Option<Position>), ReadError> {
+) -> Result<(Vec<Logged>, Option<Position>)> {
     let applied = cluster.status(id).await?.applied_index;
     let asked = WatchEventsRequest {
         begin: Some(after.map_or(Begin::Oldest(true), Begin::After)),

@@ -4,7 +4,7 @@
 //! - [`place`]: where the nodes run, with their own network namespaces, loop devices and clocks.
 //! - [`rig`]: the cluster under test. [`act`]: possible actions on it. [`draw`]: chooses them.
 //!   [`strike`]: performs and undoes them.
-//! - [`clients`]: generate load and record every call.
+//! - [`clients`]: generate load and record what they see.
 //! - [`row`]: runs one fault repeatedly, for one row of the report. [`closing`]: collects the final
 //!   state. [`log`]: reads the registry's log. [`referee`]: reads what Spark ran.
 //! - [`report`]: the table. [`prove`]: proves that the checkers detect broken

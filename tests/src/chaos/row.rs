@@ -26,9 +26,9 @@ use super::strike::{ActiveFault, begin, revive};
 use crate::checkers::acknowledged;
 use crate::dice::Dice;
 use crate::evidence::file::Head;
-use crate::evidence::{Evidence, History, Injection, LeaseSeen, Micros, Refusal, Span};
+use crate::evidence::{Evidence, History, Injection, LeaseSeen, Micros, Refusal};
 use crate::fault_loop::FaultLoop;
-use crate::harness::{State, sleep_for, until};
+use crate::harness::{State, sleep_for, until, until_some};
 use crate::report::Report;
 
 /// Pause between recovery and the next injection.
@@ -223,11 +223,10 @@ impl Run<'_> {
     /// Finds the current roles of the nodes.
     async fn roles(&self, injection: &mut Injection) -> Result<Roles> {
         let leader = self.rig.cluster.leader().await?;
-        let owners = until("owners", AVAILABLE_WITHIN, || async {
-            Ok(self.rig.cluster.owners().await.is_ok())
+        let owners = until_some("owners", AVAILABLE_WITHIN, || async {
+            Ok(self.rig.cluster.owners().await.ok())
         });
-        owners.await?;
-        for (node, sessions) in self.rig.cluster.owners().await? {
+        for (node, sessions) in owners.await? {
             let probed = sessions
                 .into_iter()
                 .filter(|s| self.rig.sessions.contains(s));
@@ -276,10 +275,7 @@ impl Run<'_> {
         while Instant::now() < until {
             let began = recorder.now();
             let held = self.metric(node, "libra_lease_held").await?;
-            let span = Span {
-                began,
-                ended: recorder.now(),
-            };
+            let span = recorder.since(began);
             seen.extend(held.map(|held| LeaseSeen {
                 node,
                 span,

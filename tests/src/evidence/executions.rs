@@ -18,7 +18,6 @@ pub(crate) struct Execution {
     /// runs.
     pub(crate) span: Option<(u64, Option<u64>)>,
     /// Number of written rows, if the record has it.
-    #[serde(default)]
     pub(crate) written: Option<u64>,
 }
 

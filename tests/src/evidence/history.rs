@@ -1,10 +1,10 @@
-//! Every call of every client, with its response.
+//! What the clients have asked for, and what they have seen.
 //!
 //! **Invariant:** entries are only appended. All times come from one monotonic clock, so calls of
 //! different clients can be ordered.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
@@ -43,19 +43,6 @@ pub(crate) enum Outcome {
     Refused,
     /// Perhaps done.
     Unknown,
-}
-
-/// Any call of any client.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Call {
-    /// Base URL of the coordinator.
-    pub(crate) at: String,
-    /// Method and path of the request.
-    pub(crate) what: String,
-    pub(crate) span: Span,
-    pub(crate) outcome: Outcome,
-    /// HTTP status. `None` without a response.
-    pub(crate) status: Option<u16>,
 }
 
 /// One submit.
@@ -132,7 +119,6 @@ pub(crate) struct OwnerSeen {
 /// Everything that clients have recorded.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
-    pub(crate) calls: Vec<Call>,
     pub(crate) submits: Vec<Submitted>,
     pub(crate) seen: Vec<Seen>,
     /// Jobs whose cancel was acknowledged.
@@ -166,7 +152,7 @@ impl Default for Recorder {
 impl Recorder {
     /// Current time on the recorder's clock.
     pub(crate) fn now(&self) -> Micros {
-        micros(self.opened.elapsed())
+        u64::try_from(self.opened.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     /// The span from `began` to now.
@@ -186,9 +172,4 @@ impl Recorder {
     pub(crate) fn look<T>(&self, look: impl FnOnce(&History) -> T) -> T {
         look(&self.history.lock().unwrap_or_else(PoisonError::into_inner))
     }
-}
-
-/// Converts a duration to [`Micros`].
-pub(crate) fn micros(time: Duration) -> Micros {
-    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }

@@ -35,7 +35,6 @@ pub(crate) struct Injection {
     /// Requests that failed, and failed again when retried.
     pub(crate) failed_after_retry: usize,
     /// Lease readings of isolated nodes.
-    #[serde(default)]
     pub(crate) leases: Vec<LeaseSeen>,
 }
 

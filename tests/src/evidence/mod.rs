@@ -1,4 +1,4 @@
-//! The evidence of a run: every client call with its response, the final state of the API, and
+//! The evidence of a run: what the clients have seen, the final state of the API, and
 //! Spark's record of what it really ran.
 //!
 //! - [`history`]: calls recorded by the clients. [`work`]: the statements that they submit, with
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use executions::{Execution, Executions};
 pub(crate) use history::{
-    Answer, Call, History, Micros, NewestSeen, Outcome, OwnerSeen, Reading, Recorder, RegisterRead,
+    Answer, History, Micros, NewestSeen, Outcome, OwnerSeen, Reading, Recorder, RegisterRead,
     RegisterWrite, Seen, Served, Span, Submitted,
 };
 pub(crate) use injections::{Injection, LeaseSeen, Refusal};

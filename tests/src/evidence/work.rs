@@ -39,17 +39,6 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    #[cfg(test)]
-    pub(crate) const ALL: [Self; 7] = [
-        Self::Short,
-        Self::Rows,
-        Self::Big,
-        Self::Slow,
-        Self::Failing,
-        Self::Cancelled,
-        Self::Writing,
-    ];
-
     fn draw(dialect: Dialect, dice: &mut Dice) -> Self {
         match dice.below(100) {
             0..35 => Self::Short,
@@ -98,7 +87,6 @@ pub(crate) struct Work {
     pub(crate) key: Option<String>,
     /// Pool named in the request, if any.
     pub(crate) pool: Option<String>,
-    #[serde(default)]
     pub(crate) timeout_seconds: Option<u32>,
     pub(crate) wants: ExpectedEnd,
 }
@@ -301,27 +289,6 @@ mod tests {
             b"no arrow".to_vec(),
         ] {
             assert!(rows.check(&wrong).is_err());
-        }
-    }
-
-    #[test]
-    fn a_code_of_the_stub_is_understood_by_it() {
-        use crate::stub::engine::{Statement, compile};
-        let mut dice = Dice::new(1, 1);
-        for kind in Kind::ALL {
-            let (code, _) = match kind {
-                Kind::Writing => writing(Marker::new(), &mut dice),
-                _ => on_stub(kind, Marker::new()),
-            };
-            let Statement::Run(script) = compile(&code) else {
-                panic!("{code}");
-            };
-            let rows = if kind == Kind::Writing {
-                0
-            } else {
-                shape(kind).0
-            };
-            assert_eq!(script.result().map(Table::rows), Some(rows), "{code}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Single API calls, each recorded in the history with its response.
+//! Single API calls. The history gets what their responses show.
 //!
 //! **Invariant:** nothing is retried here. A call without a response is `Unknown`, unless the
 //! connection was refused: then the request cannot have arrived.
@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use reqwest::Method;
+use reqwest::{Method, RequestBuilder};
 
 use super::targets::Targets;
 use crate::evidence::{
-    Answer, Call, ExpectedEnd, Outcome, Reading, Recorder, Seen, Span, Submitted, Work,
+    Answer, ExpectedEnd, Outcome, Reading, Recorder, Seen, Span, Submitted, Work,
 };
-use crate::harness::{Api, Problem, Reply, State, Statement, StatementList, Submit};
+use crate::harness::{Problem, Reply, State, Statement, StatementList, Submit};
 
 const ARROW: &str = "application/vnd.apache.arrow.stream";
 
@@ -29,7 +29,7 @@ pub(crate) enum Lookup {
     NoResponse,
 }
 
-/// An API client that records every call.
+/// An API client that records what it sees.
 #[derive(Debug, Clone)]
 pub(crate) struct Calls {
     pub(crate) targets: Targets,
@@ -39,61 +39,22 @@ pub(crate) struct Calls {
     pub(crate) patience: Duration,
 }
 
-/// A request that has not been sent.
-#[derive(Debug)]
-pub(crate) struct Request {
-    api: Api,
-    what: String,
-    built: reqwest::RequestBuilder,
-}
-
-impl Request {
-    /// Changes the request, for example adds a body.
-    pub(crate) fn with(
-        mut self,
-        build: impl FnOnce(reqwest::RequestBuilder) -> reqwest::RequestBuilder,
-    ) -> Self {
-        self.built = build(self.built);
-        self
-    }
-}
-
 impl Calls {
-    /// A copy for another client, which begins with the coordinator at index `first`.
-    pub(crate) fn beginning_at(&self, first: usize) -> Self {
-        Self {
-            targets: self.targets.beginning_at(first),
-            session: Arc::clone(&self.session),
-            recorder: self.recorder.clone(),
-            patience: self.patience,
-        }
+    /// Sends a request to the next coordinator. `build` adds headers or a body.
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        build: impl FnOnce(RequestBuilder) -> RequestBuilder,
+    ) -> (Span, Result<Reply>) {
+        let (api, began) = (self.targets.next(), self.recorder.now());
+        let request = build(api.request(method, path)).timeout(self.patience);
+        let reply = api.send(request).await;
+        (self.recorder.since(began), reply)
     }
 
-    /// A request to the next coordinator.
-    pub(crate) fn request(&self, method: Method, path: &str) -> Request {
-        let api = self.targets.next();
-        Request {
-            what: format!("{method} {path}"),
-            built: api.request(method, path),
-            api,
-        }
-    }
-
-    /// Sends a request and records the call.
-    pub(crate) async fn send(&self, request: Request) -> (Span, Result<Reply>) {
-        let began = self.recorder.now();
-        let built = request.built.timeout(self.patience);
-        let reply = request.api.send(built).await;
-        let span = self.recorder.since(began);
-        let call = Call {
-            at: request.api.base().to_owned(),
-            what: request.what,
-            span,
-            outcome: outcome(&reply),
-            status: reply.as_ref().ok().map(|reply| reply.status.as_u16()),
-        };
-        self.recorder.note(|history| history.calls.push(call));
-        (span, reply)
+    pub(crate) async fn get(&self, path: &str) -> (Span, Result<Reply>) {
+        self.send(Method::GET, path, |it| it).await
     }
 
     /// Submits once.
@@ -102,11 +63,11 @@ impl Calls {
         let mut body = Submit::sql(work.code.clone());
         body.pool.clone_from(&work.pool);
         body.timeout_seconds = work.timeout_seconds.map(f64::from);
-        let mut request = self.request(Method::POST, &path).with(|r| r.json(&body));
-        if let Some(key) = &work.key {
-            request = request.with(|r| r.header("Idempotency-Key", key));
-        }
-        let (span, reply) = self.send(request).await;
+        let build = |request: RequestBuilder| match &work.key {
+            Some(key) => request.json(&body).header("Idempotency-Key", key),
+            None => request.json(&body),
+        };
+        let (span, reply) = self.send(Method::POST, &path, build).await;
         let answer = answer(&reply);
         self.recorder.note(|history| {
             if let Ok(Some(statement)) = reply.as_ref().map(statement) {
@@ -127,7 +88,7 @@ impl Calls {
     /// Reads a statement. Waits up to `wait` seconds for its end.
     pub(crate) async fn look(&self, job: &str, wait: u64) -> Lookup {
         let path = format!("statements/{job}?wait={wait}&rows=0");
-        let (span, reply) = self.send(self.request(Method::GET, &path)).await;
+        let (span, reply) = self.get(&path).await;
         let Ok(reply) = reply else {
             return Lookup::NoResponse;
         };
@@ -148,9 +109,7 @@ impl Calls {
 
     /// Reads the newest statements of all clients. False without a response.
     pub(crate) async fn look_at_all(&self) -> bool {
-        let (span, reply) = self
-            .send(self.request(Method::GET, "statements?limit=50"))
-            .await;
+        let (span, reply) = self.get("statements?limit=50").await;
         let list = reply.and_then(|reply| reply.json::<StatementList>(&[200]));
         let Ok(list) = list else { return false };
         self.recorder.note(|history| {
@@ -165,7 +124,7 @@ impl Calls {
     /// Requests a cancel. True if it was acknowledged.
     pub(crate) async fn cancel(&self, job: &str) -> bool {
         let path = format!("sessions/{}/statements/{job}/cancel", self.session);
-        let (span, reply) = self.send(self.request(Method::POST, &path)).await;
+        let (span, reply) = self.send(Method::POST, &path, |it| it).await;
         let found = reply.ok().and_then(|reply| self.parse_statement(&reply));
         let Some(found) = found else { return false };
         self.recorder.note(|history| {
@@ -181,23 +140,20 @@ impl Calls {
     /// response.
     pub(crate) async fn read(&self, job: &str, wants: Option<&ExpectedEnd>) -> bool {
         let path = format!("statements/{job}/result");
-        let arrow = self.request(Method::GET, &path);
-        let arrow = arrow.with(|r| r.header("accept", ARROW));
-        let page = self.request(Method::GET, &format!("{path}?limit=20"));
+        let arrow = self
+            .send(Method::GET, &path, |it| it.header("accept", ARROW))
+            .await;
+        let page = self.get(&format!("{path}?limit=20")).await;
         let rows = wants.and_then(|wants| match wants {
             ExpectedEnd::Rows(rows) => Some(rows),
             ExpectedEnd::Error(_) | ExpectedEnd::Stop | ExpectedEnd::Written(_) => None,
         });
         let mut all = true;
-        for (form, request) in [("arrow", arrow), ("json", page)] {
-            let (_, Ok(reply)) = self.send(request).await else {
+        for (form, (_, reply)) in [("arrow", arrow), ("json", page)] {
+            let Some(reply) = reply.ok().filter(|it| !it.status.is_server_error()) else {
                 all = false;
                 continue;
             };
-            if reply.status.as_u16() >= 500 {
-                all = false;
-                continue;
-            }
             let wrong = match (form, reply.expect(&[200])) {
                 (_, Err(error)) => Some(format!("{error:#}")),
                 ("arrow", Ok(_)) => rows

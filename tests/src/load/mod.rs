@@ -1,9 +1,9 @@
 //! REST clients that work while coordinators fail. Their calls go to all coordinators in turn.
 //!
-//! - [`client`], [`calls`]: run all kinds of statements, and record every call with its response.
+//! - [`client`], [`calls`]: run all kinds of statements, and record what they see.
 //! - [`once`]: retry each request at most once, and must then see no errors.
 //!
-//! **Invariant:** each call is recorded as [`crate::evidence`], whatever its outcome.
+//! **Invariant:** each submit of a [`client`] is recorded as [`crate::evidence`], whatever its outcome.
 
 pub(crate) mod calls;
 pub(crate) mod client;

@@ -3,19 +3,19 @@
 //! **Invariant:** every request that failed twice is counted, whatever the reason, and every
 //! statement that did not end as expected.
 
+use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow, ensure};
 use reqwest::Method;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::calls::outcome;
 use super::targets::Targets;
-use crate::evidence::{Call, Recorder};
-use crate::harness::{Api, Marker, Reply, ResultPage, State, Statement, Submit, until};
+use crate::harness::{Api, Marker, Reply, ResultPage, Statement, Submit, until};
+use crate::scene::succeeded;
 
 /// Request timeout: longer than the API allows a request to take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
@@ -34,8 +34,6 @@ const ROWS: u64 = 20;
 pub struct Tally {
     /// Number of requests. Retries do not count.
     pub requests: usize,
-    /// Number of retried requests.
-    pub retried: usize,
     /// Errors of requests that failed twice. Only the first are kept.
     pub failed: Vec<String>,
     /// Number of requests that failed twice.
@@ -60,22 +58,14 @@ impl RetryingClients {
     /// Starts the clients, each in its own session `client-N`, or all in `default`.
     #[must_use]
     pub fn begin(apis: &[Api], clients: usize, own_sessions: bool) -> Self {
-        let sessions = own_sessions.then_some("client");
-        Self::noting(
-            &Targets::all(apis),
-            clients,
-            sessions,
-            &Recorder::default(),
-            ANSWER_WITHIN,
-        )
+        Self::on(&Targets::all(apis), clients, own_sessions, ANSWER_WITHIN)
     }
 
-    /// Like [`Self::begin`], with sessions `SESSIONS-N` or `default`, and records every call.
-    pub(crate) fn noting(
+    /// Like [`Self::begin`], with a list of coordinators that can change, and this request timeout.
+    pub(crate) fn on(
         targets: &Targets,
         clients: usize,
-        sessions: Option<&str>,
-        recorder: &Recorder,
+        own_sessions: bool,
         patience: Duration,
     ) -> Self {
         let (stop, stopped) = watch::channel(false);
@@ -88,11 +78,11 @@ impl RetryingClients {
             let client = Client {
                 number,
                 targets: targets.beginning_at(number),
-                session: sessions.map_or_else(
-                    || "default".to_owned(),
-                    |sessions| format!("{sessions}-{number}"),
-                ),
-                recorder: recorder.clone(),
+                session: if own_sessions {
+                    format!("client-{number}")
+                } else {
+                    "default".to_owned()
+                },
                 patience,
                 tally: Arc::clone(&tally),
                 stop: stopped.clone(),
@@ -146,12 +136,21 @@ fn locked(tally: &Mutex<Tally>) -> std::sync::MutexGuard<'_, Tally> {
     tally.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// The errors of a request and of its retry.
+#[derive(Debug)]
+struct FailedTwice(String);
+
+impl fmt::Display for FailedTwice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 struct Client {
     /// Number of the client, from 1.
     number: usize,
     targets: Targets,
     session: String,
-    recorder: Recorder,
     /// How long one answer may take.
     patience: Duration,
     tally: Arc<Mutex<Tally>>,
@@ -164,17 +163,19 @@ impl Client {
             let outcome = self.statement().await;
             let mut tally = locked(&self.tally);
             match outcome {
-                // Already counted as a failed request.
-                None => {}
-                Some(Ok(())) => tally.succeeded += 1,
-                Some(Err(wrong)) => keep(&mut tally.wrong, wrong),
+                Ok(()) => tally.succeeded += 1,
+                Err(error) if error.is::<FailedTwice>() => {
+                    tally.n_failed += 1;
+                    keep(&mut tally.failed, error.to_string());
+                }
+                Err(error) => keep(&mut tally.wrong, format!("{error:#}")),
             }
             tally.ended[self.number - 1] += 1;
         }
     }
 
-    /// Runs one statement and reads its rows. `None` if a request failed twice.
-    async fn statement(&self) -> Option<Result<(), String>> {
+    /// Runs one statement and reads its rows.
+    async fn statement(&self) -> Result<()> {
         let marker = Marker::new();
         let body = Submit::sql(format!(
             "/* stub: rows={ROWS} delay_ms=40 */ SELECT id, {marker} AS marker FROM range({ROWS})"
@@ -187,35 +188,22 @@ impl Client {
                 request.header("Idempotency-Key", &key)
             })
             .await?;
-        let mut seen: Statement = match reply.json(&[200, 202]) {
-            Ok(seen) => seen,
-            Err(error) => return Some(Err(format!("{error:#}"))),
-        };
+        let mut seen: Statement = reply.json(&[200, 202])?;
         while !seen.state.has_ended() {
             let path = format!("statements/{}?wait=5", seen.job_id);
             let reply = self
                 .send_with_retry(|api| api.request(Method::GET, &path))
                 .await?;
-            seen = match reply.json(&[200]) {
-                Ok(seen) => seen,
-                Err(error) => return Some(Err(format!("{error:#}"))),
-            };
+            seen = reply.json(&[200])?;
         }
-        if seen.state != State::Succeeded {
-            return Some(Err(format!(
-                "{}: {} {:?}",
-                seen.job_id, seen.state, seen.error
-            )));
-        }
+        succeeded(&seen)?;
         let path = format!("statements/{}/result", seen.job_id);
         let reply = self
             .send_with_retry(|api| api.request(Method::GET, &path))
             .await?;
-        Some(match reply.json::<ResultPage>(&[200]) {
-            Ok(page) if page.row_count == ROWS => Ok(()),
-            Ok(page) => Err(format!("{}: {} rows", seen.job_id, page.row_count)),
-            Err(error) => Err(format!("{error:#}")),
-        })
+        let rows = reply.json::<ResultPage>(&[200])?.row_count;
+        ensure!(rows == ROWS, "{}: {rows} rows", seen.job_id);
+        Ok(())
     }
 
     /// Sends a request. Retries it once at the next coordinator if there was no response, or one
@@ -223,28 +211,13 @@ impl Client {
     async fn send_with_retry(
         &self,
         request: impl Fn(&Api) -> reqwest::RequestBuilder,
-    ) -> Option<Reply> {
+    ) -> Result<Reply> {
+        locked(&self.tally).requests += 1;
         let mut why = Vec::new();
         for _ in 0..2 {
             let api = self.targets.next();
-            let asked = self.recorder.now();
-            let built = request(&api).timeout(self.patience);
-            let sent = api.send(built).await;
-            let call = Call {
-                at: api.base().to_owned(),
-                what: format!("{} of client {}", self.session, self.number),
-                span: self.recorder.since(asked),
-                outcome: outcome(&sent),
-                status: sent.as_ref().ok().map(|reply| reply.status.as_u16()),
-            };
-            self.recorder.note(|history| history.calls.push(call));
-            let pause = match sent {
-                Ok(reply) if !is_refusal(&reply) => {
-                    let mut tally = locked(&self.tally);
-                    tally.requests += 1;
-                    tally.retried += why.len();
-                    return Some(reply);
-                }
+            let pause = match api.send(request(&api).timeout(self.patience)).await {
+                Ok(reply) if !is_refusal(&reply) => return Ok(reply),
                 Ok(reply) => {
                     why.push(format!("{}: {} {}", api.base(), reply.status, reply.text()));
                     requested_pause(&reply)
@@ -256,11 +229,7 @@ impl Client {
             };
             sleep(pause).await;
         }
-        let mut tally = locked(&self.tally);
-        tally.requests += 1;
-        tally.n_failed += 1;
-        keep(&mut tally.failed, why.join("; then "));
-        None
+        Err(anyhow!(FailedTwice(why.join("; then "))))
     }
 }
 

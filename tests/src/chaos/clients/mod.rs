@@ -1,4 +1,4 @@
-//! The clients of one run. They record every call until they are stopped.
+//! The clients of one run. They record what they see until they are stopped.
 //!
 //! - [`prober`]: one client for each probed session. Shows when the session is available.
 //! - [`watcher`]: reads sessions and lists of statements on any node.
@@ -81,14 +81,13 @@ impl Clients {
     /// # Errors
     /// If a session or register cannot be created.
     pub(super) async fn begin(apis: &[Api], options: ClientOptions) -> Result<Self> {
-        let recorder = Recorder::default();
         let targets = Targets::all(apis);
         let (stop, stopped) = watch::channel(false);
         let mut this = Self {
             calls: Calls {
                 targets: targets.clone(),
                 session: "probe-1".into(),
-                recorder: recorder.clone(),
+                recorder: Recorder::default(),
                 patience: SHORT_TIMEOUT,
             },
             clients: JoinSet::new(),
@@ -102,9 +101,7 @@ impl Clients {
             this.work(&stopped);
             let twice =
                 this.options.dialect == Dialect::Stub && !this.options.fault.copies_all_anew();
-            this.once = twice.then(|| {
-                RetryingClients::noting(&targets, ONCE, Some("once"), &recorder, LONG_TIMEOUT)
-            });
+            this.once = twice.then(|| RetryingClients::on(&targets, ONCE, true, LONG_TIMEOUT));
         } else {
             this.fill_pools(&stopped);
         }
@@ -128,10 +125,12 @@ impl Clients {
     }
 
     fn client(&self, session: &str, number: usize, patience: Duration) -> Calls {
-        let mut calls = self.calls.beginning_at(number);
-        calls.session = session.into();
-        calls.patience = patience;
-        calls
+        Calls {
+            targets: self.calls.targets.beginning_at(number),
+            session: session.into(),
+            recorder: self.recorder().clone(),
+            patience,
+        }
     }
 
     fn dice(&self, stream: usize) -> Dice {

@@ -26,9 +26,7 @@ const VALUES_PER_CLIENT: u64 = 100_000;
 pub(super) async fn make(calls: &Calls) -> Result<()> {
     for key in KEYS {
         until("a pool to be made", CREATED_WITHIN, || async {
-            let request = calls.request(Method::PUT, &format!("pools/{key}"));
-            let (_, reply) = calls.send(request.with(|r| r.json(&body(FIRST)))).await;
-            Ok(outcome(&reply) == Outcome::Ok)
+            Ok(put(calls, key, FIRST).await.outcome == Outcome::Ok)
         })
         .await?;
     }
@@ -41,7 +39,10 @@ pub(super) async fn run(calls: Calls, client: u64, mut dice: Dice, stop: Stop) {
         if dice.once_in(3) {
             value += 1;
             let at = usize::from(dice.once_in(2));
-            write(&calls, KEYS[at], value).await;
+            let wrote = put(&calls, KEYS[at], value).await;
+            calls
+                .recorder
+                .note(|history| history.register_writes.push(wrote));
         } else {
             read(&calls).await;
         }
@@ -49,26 +50,21 @@ pub(super) async fn run(calls: Calls, client: u64, mut dice: Dice, stop: Stop) {
     }
 }
 
-fn body(value: u64) -> serde_json::Value {
-    json!({ "weight": value, "minShare": 0, "schedulingMode": "FIFO" })
-}
-
-async fn write(calls: &Calls, key: &str, value: u64) {
-    let request = calls.request(Method::PUT, &format!("pools/{key}"));
-    let (span, reply) = calls.send(request.with(|r| r.json(&body(value)))).await;
-    let wrote = RegisterWrite {
+async fn put(calls: &Calls, key: &str, value: u64) -> RegisterWrite {
+    let body = json!({ "weight": value, "minShare": 0, "schedulingMode": "FIFO" });
+    let (span, reply) = calls
+        .send(Method::PUT, &format!("pools/{key}"), |it| it.json(&body))
+        .await;
+    RegisterWrite {
         key: key.to_owned(),
         value,
         span,
         outcome: outcome(&reply),
-    };
-    calls
-        .recorder
-        .note(|history| history.register_writes.push(wrote));
+    }
 }
 
 async fn read(calls: &Calls) {
-    let (span, reply) = calls.send(calls.request(Method::GET, "pools")).await;
+    let (span, reply) = calls.get("pools").await;
     let Ok(Ok(list)) = reply.map(|reply| reply.json::<PoolList>(&[200])) else {
         return;
     };

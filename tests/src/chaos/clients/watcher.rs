@@ -2,7 +2,6 @@
 //! statements.
 
 use libra_proto::types::JobId;
-use reqwest::Method;
 
 use super::pause;
 use crate::dice::Dice;
@@ -31,7 +30,7 @@ pub(super) async fn run(calls: Calls, sessions: Vec<String>, mut dice: Dice, sto
 
 async fn owner(calls: &Calls, session: &str) {
     let path = format!("sessions/{session}");
-    let (span, reply) = calls.send(calls.request(Method::GET, &path)).await;
+    let (span, reply) = calls.get(&path).await;
     let Ok(Ok(found)) = reply.map(|reply| reply.json::<Session>(&[200])) else {
         return;
     };
@@ -46,7 +45,7 @@ async fn owner(calls: &Calls, session: &str) {
 
 async fn newest(calls: &Calls, session: &str) {
     let path = format!("sessions/{session}/statements?limit=1");
-    let (span, reply) = calls.send(calls.request(Method::GET, &path)).await;
+    let (span, reply) = calls.get(&path).await;
     let Ok(Ok(list)) = reply.map(|reply| reply.json::<StatementList>(&[200])) else {
         return;
     };

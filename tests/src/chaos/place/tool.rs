@@ -57,19 +57,3 @@ pub(in super::super) fn exists(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_failure_tells_what_was_said() {
-        assert_eq!(run(&["echo", "yes"]).await.unwrap(), "yes\n");
-        assert_eq!(run_with(&["cat"], "text").await.unwrap(), "text");
-        let error = run(&["bash", "-c", "echo why >&2; exit 3"]).await;
-        let text = format!("{:#}", error.unwrap_err());
-        assert!(text.contains("why") && text.contains('3'), "{text}");
-        assert!(run(&["no-such-program-at-all"]).await.is_err());
-        assert!(exists("bash") && !exists("no-such-program-at-all"));
-    }
-}

@@ -115,17 +115,13 @@ impl ActiveFault {
                 restart_if_ended(rig, *node)?;
             }
             Action::FailSync(node) | Action::FailPoints(node, ..) => start(rig, &[*node])?,
-            Action::PowerCut(nodes) => {
+            Action::PowerCut(nodes) | Action::Lose(nodes, _) => {
                 for node in nodes {
                     rig.ground.disks()?.power_on(*node).await?;
                 }
-                start(rig, nodes)?;
-            }
-            Action::Lose(nodes, lost) => {
-                for node in nodes {
-                    rig.ground.disks()?.power_on(*node).await?;
+                if let Action::Lose(_, lost) = &self.action {
+                    rig.cluster.wipe(*lost)?;
                 }
-                rig.cluster.wipe(*lost)?;
                 start(rig, nodes)?;
             }
             // The watchdog gives up after several crashes in a short time.
