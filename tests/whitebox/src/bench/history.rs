@@ -244,7 +244,7 @@ async fn throughput(options: &Options, sides: &[Side], report: &mut Report) -> R
             let rate = per_second(nodes, options.clients, options.span).await?;
             // The first turn is a warm-up.
             if turn > 0 {
-                report.row(MEASURE, turn, side.name, rate, "statements/s");
+                report.row(MEASURE, side.name, rate, "statements/s");
             }
         }
     }

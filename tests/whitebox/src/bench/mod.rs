@@ -15,5 +15,5 @@ pub mod start;
 pub mod thrift;
 
 mod clients;
-mod process;
+pub(crate) mod process;
 mod script;

@@ -16,15 +16,15 @@ pub(super) fn load() -> Result<f64> {
 
 /// Memory of a process, in MB (10^6 bytes).
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Memory {
+pub(crate) struct Memory {
     /// Current resident memory.
     pub(super) resident: f64,
     /// Maximum resident memory since the start of the process.
-    pub(super) peak: f64,
+    pub(crate) peak: f64,
 }
 
 /// Reads the memory of a process.
-pub(super) fn memory(pid: u32) -> Result<Memory> {
+pub(crate) fn memory(pid: u32) -> Result<Memory> {
     let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
     Ok(Memory {
         resident: megabytes(&text, "VmRSS:")?,
@@ -49,21 +49,4 @@ pub(super) fn cpu_seconds(pid: u32) -> Result<f64> {
     let mut fields = fields.split_whitespace().skip(11);
     let mut ticks = || -> Result<f64> { Ok(fields.next().context("too short")?.parse()?) };
     Ok((ticks()? + ticks()?) / TICKS_PER_SECOND)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn this_process_has_memory_and_uses_time() {
-        let me = std::process::id();
-        let memory = memory(me).unwrap();
-        assert!(memory.resident > 0.1 && memory.peak >= memory.resident);
-        assert!(cpu_seconds(me).unwrap() >= 0.0);
-        assert!(load().unwrap() >= 0.0);
-        let text = "VmRSS:\t    2048 kB\n";
-        assert!((megabytes(text, "VmRSS:").unwrap() - 2.097_152).abs() < 1e-9);
-        assert!(megabytes(text, "VmHWM:").is_err());
-    }
 }

@@ -1,29 +1,25 @@
-//! The report of a benchmark, as text and as JSON.
+//! The report of a benchmark.
 
 use std::fmt;
 
 use anyhow::Result;
 use libra_tests::figures::median;
-use serde::Serialize;
 
 use super::process;
 
 /// One raw measurement.
-#[derive(Debug, Clone, Serialize)]
-pub struct Row {
+#[derive(Debug, Clone)]
+struct Row {
     /// Name of the measured value.
-    pub measure: String,
-    /// Number of the turn, from 0.
-    pub turn: usize,
+    measure: String,
     /// The measured side, such as `1 node` or `3 nodes`.
-    pub side: &'static str,
-    pub value: f64,
-    pub unit: &'static str,
+    side: &'static str,
+    value: f64,
+    unit: &'static str,
 }
 
 /// The goal of a figure.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Goal {
     /// Maximum.
     AtMost(f64),
@@ -31,34 +27,18 @@ pub enum Goal {
     AtLeast(f64),
 }
 
-/// A figure computed from the rows, with an optional goal.
-#[derive(Debug, Clone, Serialize)]
-pub struct Figure {
-    /// Description of the figure.
-    pub name: String,
-    pub value: f64,
-    /// Unit. Empty for a ratio.
-    pub unit: &'static str,
-    pub goal: Option<Goal>,
-    /// Whether the goal was met. True without a goal.
-    pub met: bool,
-}
-
 /// Results of one run of a benchmark.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone)]
 pub struct Report {
     /// Name of the benchmark.
-    pub benchmark: &'static str,
+    benchmark: &'static str,
     /// Load average of the last minute, before and after.
-    pub load: Vec<f64>,
+    load: Vec<f64>,
     /// Every measurement, in order.
-    pub rows: Vec<Row>,
-    /// Figures computed from the rows.
-    pub figures: Vec<Figure>,
-    /// Formatted tables, if the benchmark has any.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tables: Vec<String>,
+    rows: Vec<Row>,
+    /// The printed line of each figure that was computed from the rows.
+    figures: Vec<String>,
+    has_missed_goal: bool,
 }
 
 impl Report {
@@ -72,7 +52,7 @@ impl Report {
             load: vec![process::load()?],
             rows: Vec::new(),
             figures: Vec::new(),
-            tables: Vec::new(),
+            has_missed_goal: false,
         })
     }
 
@@ -85,35 +65,16 @@ impl Report {
     pub(super) fn row(
         &mut self,
         measure: &str,
-        turn: usize,
         side: &'static str,
         value: f64,
         unit: &'static str,
     ) {
         self.rows.push(Row {
             measure: measure.to_owned(),
-            turn,
             side,
             value,
             unit,
         });
-    }
-
-    /// Like [`Report::row`], with the next turn of this side.
-    pub(super) fn next_row(
-        &mut self,
-        measure: &str,
-        side: &'static str,
-        value: f64,
-        unit: &'static str,
-    ) {
-        let turn = self.values(measure, side).len();
-        self.row(measure, turn, side, value, unit);
-    }
-
-    /// Adds text that is printed between rows and figures.
-    pub(super) fn table(&mut self, text: String) {
-        self.tables.push(text);
     }
 
     /// The values of one measure on one side, in order.
@@ -149,79 +110,50 @@ impl Report {
         }
     }
 
-    pub(super) fn figure(&mut self, name: impl Into<String>, value: f64, unit: &'static str) {
-        self.add(name.into(), value, unit, None);
+    /// Adds a figure without a goal. The unit of a ratio is empty.
+    pub(super) fn figure(&mut self, name: impl fmt::Display, value: f64, unit: &str) {
+        self.figures.push(format!("{name}: {value:.3} {unit}"));
     }
 
-    pub(super) fn judge(
-        &mut self,
-        name: impl Into<String>,
-        value: f64,
-        unit: &'static str,
-        goal: Goal,
-    ) {
-        self.add(name.into(), value, unit, Some(goal));
-    }
-
-    fn add(&mut self, name: String, value: f64, unit: &'static str, goal: Option<Goal>) {
-        let met = match goal {
-            None => true,
-            Some(Goal::AtMost(limit)) => value <= limit,
-            Some(Goal::AtLeast(limit)) => value >= limit,
+    pub(super) fn judge(&mut self, name: impl fmt::Display, value: f64, unit: &str, goal: Goal) {
+        let (met, sign, limit) = match goal {
+            Goal::AtMost(limit) => (value <= limit, '≤', limit),
+            Goal::AtLeast(limit) => (value >= limit, '≥', limit),
         };
-        self.figures.push(Figure {
+        self.has_missed_goal |= !met;
+        let word = if met { "met" } else { "MISSED" };
+        self.figure(
             name,
             value,
-            unit,
-            goal,
-            met,
-        });
+            &format!("{unit}  (goal {sign} {limit}: {word})"),
+        );
     }
 
     /// Whether all goals were met.
     #[must_use]
     pub fn is_good(&self) -> bool {
-        self.figures.iter().all(|figure| figure.met)
-    }
-}
-
-impl fmt::Display for Goal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::AtMost(limit) => write!(f, "≤ {limit}"),
-            Self::AtLeast(limit) => write!(f, "≥ {limit}"),
-        }
+        !self.has_missed_goal
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "measure\tturn\tside\tvalue")?;
-        for row in &self.rows {
-            let (measure, turn, side) = (&row.measure, row.turn, row.side);
-            writeln!(
-                f,
-                "{measure}\t{turn}\t{side}\t{:.3} {}",
-                row.value, row.unit
-            )?;
-        }
-        for table in &self.tables {
-            write!(f, "\n{table}")?;
+        writeln!(f, "measure\tside\tvalue")?;
+        for Row {
+            measure,
+            side,
+            value,
+            unit,
+        } in &self.rows
+        {
+            writeln!(f, "{measure}\t{side}\t{value:.3} {unit}")?;
         }
         writeln!(
             f,
             "\n{}; load before and after {:?}",
             self.benchmark, self.load
         )?;
-        for figure in &self.figures {
-            write!(f, "{}: {:.3} {}", figure.name, figure.value, figure.unit)?;
-            if let Some(goal) = figure.goal {
-                let word = if figure.met { "met" } else { "MISSED" };
-                write!(f, "  (goal {goal}: {word})")?;
-            }
-            writeln!(f)?;
-        }
-        Ok(())
+        writeln!(f, "{}", self.figures.join("\n"))
     }
 }
 
@@ -232,8 +164,8 @@ mod tests {
     #[test]
     fn a_missed_goal_makes_a_report_bad() {
         let mut report = Report::begin("test").unwrap();
-        report.row("x", 0, "direct", 1.0, "ms");
-        report.row("x", 0, "libra", 2.0, "ms");
+        report.row("x", "direct", 1.0, "ms");
+        report.row("x", "libra", 2.0, "ms");
         assert_eq!(report.values("x", "libra").len(), 1);
         report.figure("a", 1.0, "ms");
         report.judge("b", 10.0, "ms", Goal::AtMost(10.0));

@@ -18,7 +18,7 @@ pub(super) fn add_rows(report: &mut Report, output: &str, sides: &[&'static str]
     for line in output.lines() {
         let line: Line = serde_json::from_str(line)?;
         if let Some(&side) = sides.iter().find(|side| **side == line.side) {
-            report.next_row(&line.measure, side, line.ms, "ms");
+            report.row(&line.measure, side, line.ms, "ms");
         }
     }
     Ok(())

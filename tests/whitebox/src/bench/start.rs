@@ -63,13 +63,13 @@ pub async fn run(options: &Options) -> Result<Report> {
     let (_, session) = connect(&writer).await?;
     execute(&session, create).await?;
     drop(writer);
-    for turn in 1..=options.turns {
+    for _ in 0..options.turns {
         for side in [PLAIN, ARCHIVE, WARM] {
             let launched = Instant::now();
             let server = builder(side).start().await?;
             for (step, seconds) in first_answers(&server, launched, side == WARM).await? {
                 for (clock, seconds) in CLOCKS.into_iter().zip(seconds) {
-                    report.row(&format!("{step}, {clock}"), turn, side, seconds, "s");
+                    report.row(&format!("{step}, {clock}"), side, seconds, "s");
                 }
             }
         }

@@ -39,7 +39,7 @@ pub async fn run() -> Result<Report> {
     for line in String::from_utf8(ended.stdout)?.lines() {
         if let [measure, side, value] = line.split('\t').collect::<Vec<_>>()[..] {
             let side = if side == "peer" { "peer" } else { "libra" };
-            report.next_row(
+            report.row(
                 measure,
                 side,
                 value.parse()?,

@@ -17,9 +17,6 @@ use tokio::runtime::Runtime;
 #[derive(Debug, Parser)]
 #[command(name = "libra-bench")]
 struct Arguments {
-    /// Prints one JSON object instead of text.
-    #[arg(long, global = true)]
-    json: bool,
     #[command(subcommand)]
     benchmark: Benchmark,
 }
@@ -48,10 +45,10 @@ enum Benchmark {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let outcome = match measure(&arguments.benchmark) {
-        Ok(report) => print(&report, arguments.json).map(|()| report.is_good()),
-        Err(error) => Err(error),
-    };
+    let outcome = measure(&arguments.benchmark).and_then(|report| {
+        write!(io::stdout(), "{report}")?;
+        Ok(report.is_good())
+    });
     match outcome {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
@@ -75,14 +72,4 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::History(options) => history::run(options).boxed_local(),
         Benchmark::Start(options) => start::run(options).boxed_local(),
     })
-}
-
-fn print(report: &Report, json: bool) -> anyhow::Result<()> {
-    let mut stdout = io::stdout();
-    if json {
-        writeln!(stdout, "{}", serde_json::to_string(report)?)?;
-    } else {
-        write!(stdout, "{report}")?;
-    }
-    Ok(())
 }

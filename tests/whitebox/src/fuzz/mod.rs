@@ -16,13 +16,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 
+use crate::bench::process::memory;
 use mutate::Mutator;
 pub use targets::{TARGETS, Target};
 
 /// Time limit for one input on a busy machine.
 const MAX_INPUT_TIME: Duration = Duration::from_secs(10);
-/// Limit for additional memory of a target, in KiB. Far more than inputs of a few KiB need.
-const MAX_MEMORY_KIB: u64 = 256 << 10;
+/// Limit for additional memory of a target, in MB. Far more than inputs of a few KiB need.
+const MAX_MEMORY_MB: f64 = 256.0;
 
 /// Finds a target by name.
 #[must_use]
@@ -35,7 +36,7 @@ pub fn target(name: &str) -> Option<&'static Target> {
 /// # Errors
 /// If an input causes a panic, or needs too much time or memory. The error holds the input.
 pub fn run(target: &Target, seed: u64, count: usize) -> Result<()> {
-    let before = peak_kib()?;
+    let before = memory(std::process::id())?.peak;
     let seeds = (target.seeds)();
     for input in &seeds {
         run_input(target, input)?;
@@ -44,10 +45,10 @@ pub fn run(target: &Target, seed: u64, count: usize) -> Result<()> {
     for _ in 0..count {
         run_input(target, &mutator.next())?;
     }
-    let grown = peak_kib()?.saturating_sub(before);
+    let grown = memory(std::process::id())?.peak - before;
     ensure!(
-        grown < MAX_MEMORY_KIB,
-        "{}: {grown} KiB more memory, seed {seed}",
+        grown < MAX_MEMORY_MB,
+        "{}: {grown:.0} MB more memory, seed {seed}",
         target.name
     );
     Ok(())
@@ -66,14 +67,6 @@ fn run_input(target: &Target, input: &[u8]) -> Result<()> {
         input.escape_ascii()
     );
     Ok(())
-}
-
-/// Peak memory of this process, in KiB.
-fn peak_kib() -> Result<u64> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let number = line.and_then(|rest| rest.trim().strip_suffix(" kB")?.parse().ok());
-    number.ok_or_else(|| anyhow::anyhow!("no VmHWM in a process status"))
 }
 
 #[cfg(test)]

@@ -41,12 +41,12 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
     let nodes = cluster.apis();
     let step = options.statements.div_ceil(MEASUREMENTS);
     let begun = Instant::now();
-    for measurement in 0..MEASUREMENTS {
+    for _ in 0..MEASUREMENTS {
         stream::iter(nodes.iter().cycle().take(step))
             .map(Ok)
             .try_for_each_concurrent(AT_ONCE, select_one)
             .await?;
-        sizes(&cluster, measurement, report)?;
+        sizes(&cluster, report)?;
     }
     let total = step * MEASUREMENTS;
     let took = begun.elapsed().as_secs_f64();
@@ -82,7 +82,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
 }
 
 /// Records the disk usage of each node.
-fn sizes(cluster: &Cluster, measurement: usize, report: &mut Report) -> Result<()> {
+fn sizes(cluster: &Cluster, report: &mut Report) -> Result<()> {
     for id in cluster.ids() {
         let data = cluster.node(id)?.data_dir();
         let of = |folder: &str| bytes_below(&data.join(folder));
@@ -91,8 +91,7 @@ fn sizes(cluster: &Cluster, measurement: usize, report: &mut Report) -> Result<(
             (SNAPSHOTS, of("raft/snapshots")),
             (RESULTS, of("results")),
         ] {
-            #[expect(clippy::cast_precision_loss, reason = "far less than 2^52 bytes")]
-            report.row(measure, measurement, THREE, bytes as f64 / 1e6, "MB");
+            report.row(measure, THREE, bytes as f64 / 1e6, "MB");
         }
     }
     Ok(())

@@ -39,12 +39,12 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
                 select_one(&nodes[n % nodes.len()]).await?;
                 taken.push(begun.elapsed().as_secs_f64() * 1e3);
             }
-            let Some(turn) = turn.checked_sub(1) else {
+            if turn == 0 {
                 continue;
-            };
+            }
             for (word, share) in [("p50", 0.5), ("p99", 0.99)] {
                 let value = quantile(&taken, share);
-                report.row(&format!("{MEASURE}, {word}"), turn, side, value, "ms");
+                report.row(&format!("{MEASURE}, {word}"), side, value, "ms");
             }
         }
     }

@@ -101,8 +101,8 @@ async fn measure_with(
             let throughput = per_second(&side.nodes, clients, options.span).await?;
             let used = side.cpu_seconds()? - used;
             let statements = throughput * begun.elapsed().as_secs_f64();
-            report.row(&measure, turn, side.name, throughput, "statements/s");
-            report.row(&cpu, turn, side.name, used * 1e3 / statements, "ms");
+            report.row(&measure, side.name, throughput, "statements/s");
+            report.row(&cpu, side.name, used * 1e3 / statements, "ms");
         }
     }
     let ratios = report.ratios(&measure, THREE, ONE);

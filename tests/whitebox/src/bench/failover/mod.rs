@@ -11,9 +11,6 @@
 //! executions.
 
 mod round;
-mod table;
-
-use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
 
@@ -97,6 +94,7 @@ pub struct Options {
 /// # Errors
 /// If a process does not start, a statement is lost, or one ran twice.
 pub async fn run(options: &Options) -> Result<Report> {
+    ensure!(options.kills > 0, "--kills is 0; it must be at least 1");
     let mut report = Report::begin("failover")?;
     let stub = stub().await?;
     let mut sides = Vec::new();
@@ -113,11 +111,11 @@ pub async fn run(options: &Options) -> Result<Report> {
                     name: format!("{}-{turn}", name.replace(": ", "-")),
                     role: *role,
                     end: *end,
-                    sessions: SESSIONS,
-                    stub: Arc::clone(&stub),
+                    stub: &stub,
                 };
-                let measured = round.measure(cluster).await?;
-                measured.note(turn, name, &mut report);
+                for (measure, time) in round.measure(cluster).await? {
+                    report.row(measure, name, time.as_secs_f64() * 1e3, "ms");
+                }
             }
         }
     }
@@ -125,14 +123,7 @@ pub async fn run(options: &Options) -> Result<Report> {
     for (end, cluster) in &sides {
         cluster.until_registries_equal().await?;
         for role in &options.roles {
-            let name = name(*end, *role);
-            table::show(name, &mut report);
-            match end {
-                End::Crash | End::Stop => {
-                    table::judge(name, &mut report, Some(MAX_P50_MS), MAX_P99_MS)?;
-                }
-                End::Together => table::judge(name, &mut report, None, MAX_UNREPORTED_MS)?,
-            }
+            judge(*end, *role, &mut report);
         }
     }
     report.end()
@@ -150,7 +141,27 @@ async fn victim(cluster: &Cluster, role: Role) -> Result<u64> {
     }
 }
 
-fn p99(values: &[f64]) -> Result<f64> {
-    ensure!(!values.is_empty(), "nothing was measured");
-    Ok(quantile(values, 0.99))
+/// Adds the figures of one side, and compares them with the goals.
+fn judge(end: End, role: Role, report: &mut Report) {
+    let side = name(end, role);
+    let (p50, p99) = match end {
+        End::Crash | End::Stop => (Some(MAX_P50_MS), Some(MAX_P99_MS)),
+        End::Together => (None, Some(MAX_UNREPORTED_MS)),
+    };
+    for measure in [RESULT, LEADER, MOVED, AFTER] {
+        let values = report.values(measure, side);
+        if values.is_empty() {
+            continue;
+        }
+        for (word, share, goal) in [("p50", 0.5, p50), ("p99", 0.99, p99), ("max", 1.0, None)] {
+            let (name, value) = (
+                format!("{side}, {measure}, {word}"),
+                quantile(&values, share),
+            );
+            match goal {
+                Some(goal) if measure == RESULT => report.judge(name, value, "ms", goal),
+                _ => report.figure(name, value, "ms"),
+            }
+        }
+    }
 }

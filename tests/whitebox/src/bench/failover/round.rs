@@ -1,7 +1,6 @@
 //! One round: ends one node and measures the failover.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -9,8 +8,7 @@ use futures::future::try_join_all;
 use reqwest::Method;
 use tokio::task::JoinSet;
 
-use super::super::report::Report;
-use super::{AFTER, End, LEADER, MOVED, RESULT, Role, victim};
+use super::{AFTER, End, LEADER, MOVED, RESULT, Role, SESSIONS, victim};
 use libra_tests::harness::{
     Api, Cluster, SessionList, SessionState, Signal, Statement, Submit, sleep_for, until,
 };
@@ -24,46 +22,20 @@ const REMAINING_AT_KILL: Duration = Duration::from_millis(150);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Options of a round.
-pub(super) struct Round {
+pub(super) struct Round<'a> {
     /// Prefix of the session names.
     pub(super) name: String,
     pub(super) role: Role,
     pub(super) end: End,
-    pub(super) sessions: usize,
-    pub(super) stub: Arc<StubProcess>,
+    pub(super) stub: &'a StubProcess,
 }
 
-/// Measured times, all from the kill.
-pub(super) struct Measured {
-    /// Time until the result of every statement that was running.
-    results: Vec<Duration>,
-    /// Time until a new leader, if the leader died.
-    leader: Option<Duration>,
-    /// Time until all sessions of the dead node have moved, if it had any.
-    moved: Option<Duration>,
-}
-
-impl Measured {
-    /// Adds the raw rows to the report.
-    pub(super) fn note(&self, turn: usize, side: &'static str, report: &mut Report) {
-        let mut row = |measure: &str, time: Duration| {
-            report.row(measure, turn, side, time.as_secs_f64() * 1e3, "ms");
-        };
-        for result in &self.results {
-            row(RESULT, *result);
-        }
-        if let Some(leader) = self.leader {
-            row(LEADER, leader);
-        }
-        if let (Some(moved), Some(last)) = (self.moved, self.results.iter().max()) {
-            row(MOVED, moved);
-            row(AFTER, last.saturating_sub(moved));
-        }
-    }
-}
-
-impl Round {
-    pub(super) async fn measure(&self, cluster: &mut Cluster) -> Result<Measured> {
+impl Round<'_> {
+    /// Returns each measured time with its name.
+    pub(super) async fn measure(
+        &self,
+        cluster: &mut Cluster,
+    ) -> Result<Vec<(&'static str, Duration)>> {
         let victim = victim(cluster, self.role).await?;
         let survivors = cluster.others(victim);
         let apis = survivors.iter().map(|id| cluster.api(*id).cloned());
@@ -96,7 +68,7 @@ impl Round {
             until_all_moved(&apis, victim).await.map(Some)
         };
         let results = async {
-            let mut results = Vec::new();
+            let mut results = Vec::<Duration>::new();
             while let Some(ended) = polls.join_next().await {
                 let (statement, at) = ended??;
                 succeeded(&statement)?;
@@ -116,17 +88,18 @@ impl Round {
             }
         }
         let since = |at: Instant| at.saturating_duration_since(killed);
-        Ok(Measured {
-            results,
-            leader: leader.map(since),
-            moved: moved.map(since),
-        })
+        let mut times: Vec<_> = results.iter().map(|time| (RESULT, *time)).collect();
+        times.extend(leader.map(|at| (LEADER, since(at))));
+        if let (Some(moved), Some(last)) = (moved.map(since), results.iter().max()) {
+            times.extend([(MOVED, moved), (AFTER, last.saturating_sub(moved))]);
+        }
+        Ok(times)
     }
 
     /// Creates the sessions for the running statements. Returns them with their owners.
     async fn open(&self, cluster: &Cluster, victim: u64) -> Result<BTreeMap<String, u64>> {
         let mut sessions = BTreeMap::new();
-        for n in 0..self.sessions {
+        for n in 0..SESSIONS {
             let session = format!("{}-{n}", self.name);
             let api = cluster.any()?;
             let first = Submit::sql("SELECT 1");
@@ -156,7 +129,7 @@ impl Round {
             let api = &apis[n % apis.len()];
             let directive = format!("rows=10 delay_ms={}", STATEMENT_DURATION.as_millis());
             let submitted = api.submit(session, &sql(&directive)).await?;
-            until_running(&self.stub, &submitted).await?;
+            until_running(self.stub, &submitted).await?;
             anyhow::Ok(submitted)
         });
         try_join_all(submitted).await
