@@ -38,7 +38,7 @@ impl Dice {
     }
 
     /// A random number below `limit`. 0 if `limit` is 0.
-    pub(crate) fn below(&mut self, limit: u64) -> u64 {
+    pub fn below(&mut self, limit: u64) -> u64 {
         self.next().checked_rem(limit).unwrap_or(0)
     }
 

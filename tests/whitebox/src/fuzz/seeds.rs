@@ -1,14 +1,13 @@
 //! Valid inputs to begin with, so that mutations reach deep into the parsers.
 
 use libra_coordinator::fuzz;
-use libra_proto::registry::{
-    Command, CreateSession, Mode, PoolRecord, PutSettings, SeedPools, Settings, Submit, command,
-};
+use libra_proto::registry::{Command, CreateSession, SchedulingMode, SeedPools, Submit, command};
 use libra_proto::types::Change;
 use libra_raft::registry::Registry;
 use libra_thrift::codec::{CALL, Fields, frame, kind};
 use prost::Message;
 
+use crate::sandbox;
 use libra_tests::stub::rows::{Column, Content, Table};
 
 fn texts(texts: &[&str]) -> Vec<Vec<u8>> {
@@ -144,25 +143,6 @@ pub(super) fn variants() -> Vec<Vec<u8>> {
 
 /// Commands that set up a cluster with a session and a statement.
 fn log() -> Vec<Command> {
-    let settings = Settings {
-        mode: Mode::Isolated.into(),
-        slots: 2,
-        max_queued: 10,
-        max_sessions: 3,
-        queued_bytes: 1 << 20,
-        client_sessions: 1_000,
-        streaming_queries: 20,
-        key_retention_ms: 86_400_000,
-        user_share: 1_000,
-        running_batches: 4,
-        uploaded_bytes: 10 << 30,
-        ..Settings::default()
-    };
-    let pool = PoolRecord {
-        name: "default".to_owned(),
-        weight: 1,
-        ..PoolRecord::default()
-    };
     let create = CreateSession {
         session_id: "a".to_owned(),
         user: "alice".to_owned(),
@@ -183,12 +163,10 @@ fn log() -> Vec<Command> {
         ..Submit::default()
     };
     let kinds = [
-        command::Kind::PutSettings(PutSettings {
-            settings: Some(settings),
-            expected_version: 0,
-            chosen: None,
+        sandbox::settings(2, SchedulingMode::Fair, 0),
+        command::Kind::SeedPools(SeedPools {
+            pools: vec![sandbox::pool("default", 1, 0)],
         }),
-        command::Kind::SeedPools(SeedPools { pools: vec![pool] }),
         command::Kind::CreateSession(create),
         command::Kind::Submit(submit),
     ];
