@@ -15,8 +15,9 @@ use std::time::{Duration, Instant};
 
 use libra_actors::scheduler::StandaloneScheduler;
 use libra_actors::supervisor::RestartPolicy;
-use libra_proto::registry::{PoolRecord, SchedulingMode};
-use libra_whitebox::sandbox::{MemoryRegistry, open_session, put_pool, settings};
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::{PoolRecord, SchedulingMode, applied};
+use libra_whitebox::sandbox::{MemoryRegistry, finish, open_session, put_pool, settings};
 
 const SERVER: &str = "sc://spark-1:15002";
 
@@ -54,4 +55,23 @@ async fn until(what: &str, mut condition: impl FnMut() -> bool) {
         assert!(Instant::now() < deadline, "waited in vain: {what}");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+}
+
+/// Ends a running statement, and returns the jobs that the scheduler then starts.
+async fn started_after(registry: &MemoryRegistry, job: u64) -> Vec<u64> {
+    drop(registry.journal());
+    registry.apply(finish(job, true, false));
+    let mut started = Vec::new();
+    until("a slot is given away", || {
+        for committed in registry.journal() {
+            if let (Kind::StartStatements(_), Some(applied::Result::Jobs(batch))) =
+                (committed.kind, committed.applied.result)
+            {
+                started.extend(batch.jobs);
+            }
+        }
+        !started.is_empty()
+    })
+    .await;
+    started
 }

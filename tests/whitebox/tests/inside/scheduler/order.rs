@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use libra_actors::fair::model::SchedulingOrder;
 use libra_actors::fair::queue::Queue;
-use libra_proto::registry::command::Kind;
-use libra_proto::registry::{PoolRecord, SchedulingMode, applied};
+use libra_proto::registry::{PoolRecord, SchedulingMode};
 use libra_proto::types::{JobId, QueueId};
-use libra_whitebox::sandbox::{MemoryRegistry, finish, open_session, pool, submit};
+use libra_whitebox::sandbox::{MemoryRegistry, open_session, pool, submit};
 
-use crate::scheduler::{SERVER, registry, scheduler, until};
+use crate::scheduler::{SERVER, registry, scheduler, started_after};
 
 const QUEUED: usize = 10_000;
 const STARTS: usize = 200;
@@ -37,26 +36,14 @@ async fn starts(registry: &Arc<MemoryRegistry>, restart_every: usize) -> Vec<u64
     let mut drill = Some(scheduler(registry).await);
     let mut running: Vec<u64> = vec![1, 2, 3, 4];
     let mut started = Vec::new();
-    drop(registry.journal());
     while started.len() < STARTS {
         if restart_every != 0 && started.len() % restart_every == 0 {
             drill.take().unwrap().stop(Duration::from_secs(5)).await;
             drill = Some(scheduler(registry).await);
         }
-        registry.apply(finish(running.remove(0), true, false));
-        let before = running.len();
-        until("the next one starts", || {
-            for committed in registry.journal() {
-                if let (Kind::StartStatements(_), Some(applied::Result::Jobs(batch))) =
-                    (committed.kind, committed.applied.result)
-                {
-                    running.extend(&batch.jobs);
-                }
-            }
-            running.len() > before
-        })
-        .await;
-        started.extend(&running[before..]);
+        let next = started_after(registry, running.remove(0)).await;
+        running.extend(&next);
+        started.extend(next);
     }
     started
 }

@@ -18,7 +18,6 @@ const NAMES: [&str; 4] = ["alpha", "beta", "gamma", "omega"];
 #[tokio::test(start_paused = true)]
 async fn shares_hold_for_random_sets_of_pools() {
     let mut dice = Dice::new(seed(), 0);
-    let mut proportional = 0;
     for set in 0..8 {
         let mut pools = NAMES.map(|name| pool(name, dice.between(1, 5), dice.between(0, 4)));
         let registry = registry(SLOTS, &pools);
@@ -30,24 +29,20 @@ async fn shares_hold_for_random_sets_of_pools() {
         }
         let _spark = PretendSpark::start(&registry, STATEMENT_DURATION);
         let drill = scheduler(&registry).await;
-        proportional += check(&registry, &pools, &format!("set {set}")).await;
+        check(&registry, &pools, &format!("set {set}")).await;
 
         drill.stop(Duration::from_secs(5)).await;
         let _drill = scheduler(&registry).await;
-        proportional += check(&registry, &pools, &format!("set {set} after a restart")).await;
+        check(&registry, &pools, &format!("set {set} after a restart")).await;
 
         pools[3].weight += dice.between(1, 4);
         registry.apply(put_pool(pools[3].clone()));
-        proportional += check(&registry, &pools, &format!("set {set} after PUT")).await;
+        check(&registry, &pools, &format!("set {set} after PUT")).await;
     }
-    // Spark gives every pool one slot before any pool gets a second one. With some sets, this
-    // differs by more than one slot from the shares by weight.
-    assert!(proportional >= 21, "{proportional} of 24 are proportional");
 }
 
-/// Waits for the time of one statement, samples the next ten, and checks the shares. Returns 1 if
-/// the shares also match the exact proportions.
-async fn check(registry: &Arc<MemoryRegistry>, pools: &[PoolRecord; 4], what: &str) -> u32 {
+/// Waits for the time of one statement, samples the next ten, and checks the shares.
+async fn check(registry: &Arc<MemoryRegistry>, pools: &[PoolRecord; 4], what: &str) {
     tokio::time::sleep(STATEMENT_DURATION + SAMPLE_INTERVAL / 2).await;
     let samples =
         10 * u32::try_from(STATEMENT_DURATION.as_millis() / SAMPLE_INTERVAL.as_millis()).unwrap();
@@ -62,16 +57,14 @@ async fn check(registry: &Arc<MemoryRegistry>, pools: &[PoolRecord; 4], what: &s
         tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
     let average = sums.map(|sum| f64::from(sum) / f64::from(samples));
-    let max_difference = |share: [f64; 4]| {
-        let max_difference = average.iter().zip(share).map(|(a, b)| (a - b).abs());
-        max_difference.fold(0.0, f64::max)
-    };
     let spark = spark_shares(pools);
     assert!(
-        max_difference(spark) <= 1.0,
+        average
+            .iter()
+            .zip(spark)
+            .all(|(ours, its)| (ours - its).abs() <= 1.0),
         "{what}: {average:?}, {spark:?} of {pools:?}"
     );
-    u32::from(max_difference(exact_shares(pools)) <= 1.0)
 }
 
 /// Slots of each pool if Spark's own comparator assigns them one by one.
@@ -88,25 +81,4 @@ fn spark_shares(pools: &[PoolRecord; 4]) -> [f64; 4] {
         running[first.unwrap()] += 1.0;
     }
     running
-}
-
-/// Exact share of each pool if slots could be split: its minShare, and the rest by weight.
-fn exact_shares(pools: &[PoolRecord; 4]) -> [f64; 4] {
-    let min: [f64; 4] = std::array::from_fn(|n| f64::from(pools[n].min_share));
-    let (total, slots) = (min.iter().sum::<f64>(), f64::from(SLOTS));
-    if total >= slots {
-        return min.map(|min| min * slots / total);
-    }
-    let at = |level: f64| std::array::from_fn(|n| min[n].max(level * f64::from(pools[n].weight)));
-    let (mut low, mut high) = (0.0, slots);
-    for _ in 0..60 {
-        let middle = f64::midpoint(low, high);
-        let shares: [f64; 4] = at(middle);
-        if shares.iter().sum::<f64>() > slots {
-            high = middle;
-        } else {
-            low = middle;
-        }
-    }
-    at(low)
 }

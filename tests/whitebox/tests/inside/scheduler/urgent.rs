@@ -1,25 +1,8 @@
 //! A pool below its minShare goes first, no matter how many statements wait in other pools.
 
-use libra_proto::registry::applied;
-use libra_proto::registry::command::Kind;
-use libra_whitebox::sandbox::{MemoryRegistry, finish, pool, put_pool, submit};
+use libra_whitebox::sandbox::{pool, put_pool, submit};
 
-use crate::scheduler::{registry, scheduler, until};
-
-/// Jobs of each committed batch of starts, in order. Empty batches are left out.
-fn batches(registry: &MemoryRegistry) -> Vec<Vec<u64>> {
-    let journal = registry.journal().into_iter();
-    let started =
-        journal.filter_map(
-            |committed| match (committed.kind, committed.applied.result) {
-                (Kind::StartStatements(_), Some(applied::Result::Jobs(started))) => {
-                    Some(started.jobs)
-                }
-                _ => None,
-            },
-        );
-    started.filter(|jobs| !jobs.is_empty()).collect()
-}
+use crate::scheduler::{registry, scheduler, started_after};
 
 #[tokio::test]
 async fn interactive_starts_with_the_next_free_slot_while_5000_wait() {
@@ -34,16 +17,9 @@ async fn interactive_starts_with_the_next_free_slot_while_5000_wait() {
     for _ in urgent {
         registry.apply(submit("s", "bob", "interactive"));
     }
-    drop(registry.journal());
     for (n, urgent) in (1..).zip(urgent) {
-        registry.apply(finish(n, true, false));
-        let mut started = Vec::new();
-        until("a slot is given away", || {
-            started.extend(batches(&registry));
-            !started.is_empty()
-        })
-        .await;
-        assert_eq!(started, [vec![urgent]]);
+        let started = started_after(&registry, n).await;
+        assert_eq!(started, [urgent]);
     }
 }
 
@@ -55,18 +31,7 @@ async fn a_pool_set_anew_counts_for_the_next_grant() {
         registry.apply(submit("s", "ann", ["a", "b"][n % 2]));
     }
     registry.apply(put_pool(pool("b", 1, 2)));
-    drop(registry.journal());
     // job-1 (a) and job-2 (b) run; b is below its minShare now.
-    registry.apply(finish(1, true, false));
-    let mut started = Vec::new();
-    until("a slot is given away", || {
-        started.extend(batches(&registry));
-        !started.is_empty()
-    })
-    .await;
-    assert_eq!(
-        started,
-        [vec![4]],
-        "the oldest of b, though job-3 of a is older"
-    );
+    let started = started_after(&registry, 1).await;
+    assert_eq!(started, [4], "the oldest of b, though job-3 of a is older");
 }
