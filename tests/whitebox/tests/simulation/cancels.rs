@@ -35,9 +35,7 @@ pub(crate) async fn the_next_owner_carries_out_cancels(world: World) -> Result<(
 pub(crate) async fn the_next_owner_does_not_take_a_poison_for_the_statement(
     world: World,
 ) -> Result<()> {
-    let leader = world.ready().await?;
-    let owner = others(leader)[0];
-    let session = world.session_owned_by(owner).await?;
+    let (leader, owner, session) = world.session_of_follower().await?;
     let spark = &world.sparks()[0];
     // Without a status from Spark, Libra does not send the statement again.
     for (method, lose, times) in [

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use futures::future::{join_all, try_join_all};
 use libra_coordinator::crash_report;
 use libra_proto::peer::ReportCrashRequest;
 use libra_proto::peer::leases_client::LeasesClient;
-use libra_proto::registry::StatementState;
 use libra_proto::types::{JobId, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
@@ -89,12 +88,7 @@ async fn random_run(world: &World, faults: &[Fault]) -> Result<()> {
     let leader = world.leader_among(&NODES).await?;
     let accepted: Vec<_> = accepted.into_iter().flatten().collect();
     for (job, word) in &accepted {
-        let record = world.ends(leader, *job).await?;
-        let (state, error) = (record.state(), &record.error);
-        ensure!(
-            state == StatementState::Succeeded,
-            "{job} is {state:?}: {error:?}"
-        );
+        world.succeeds(leader, *job).await?;
         world.ran_once(word)?;
     }
     world.tell(format!("{} statements were accepted", accepted.len()));

@@ -39,10 +39,8 @@ pub(crate) async fn spark_servers_die(world: World) -> Result<()> {
         });
     }
     let second = format!("sc://{}:{}", spark::HOST, spark::SECOND_PORT);
-    let added = world.at(leader, move |inside| async move {
-        let caller = inside.service.caller(Instant::now());
-        inside
-            .service
+    let added = world.call(leader, move |service, caller| async move {
+        service
             .servers
             .add_server(
                 &caller,

@@ -75,9 +75,7 @@ pub(crate) async fn a_session_moves_again_and_again(world: World) -> Result<()> 
 /// The node that gets copies of results is cut off from the owner, so another node must get them
 /// instead, which takes time. The owner dies as soon as the statements have succeeded.
 pub(crate) async fn an_owner_dies_after_the_end(world: World) -> Result<()> {
-    let leader = world.ready().await?;
-    let owner = others(leader)[0];
-    let session = world.session_owned_by(owner).await?;
+    let (leader, owner, session) = world.session_of_follower().await?;
     let third = others(leader)[1];
     let mut jobs = Vec::new();
     for number in 0..2 {

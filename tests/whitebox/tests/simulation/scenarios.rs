@@ -78,9 +78,7 @@ pub(crate) async fn the_leader_is_cut_off(world: World) -> Result<()> {
 
 /// The owner of a session dies while a statement runs. Another node must continue it.
 pub(crate) async fn the_owner_crashes(world: World) -> Result<()> {
-    let leader = world.ready().await?;
-    let owner = others(leader)[0];
-    let session = world.session_owned_by(owner).await?;
+    let (leader, owner, session) = world.session_of_follower().await?;
     let code = World::slow_statement("outlives", LASTS);
     let job = world.accepted(leader, &session, &code).await?;
     world.until_running("outlives").await?;
@@ -116,9 +114,7 @@ async fn crash_replicas(world: &World, at: u64, job: JobId) -> Result<()> {
 pub(crate) async fn a_write_that_was_never_sent_runs_though_a_replica_is_down(
     world: World,
 ) -> Result<()> {
-    let leader = world.ready().await?;
-    let owner = others(leader)[0];
-    let session = world.session_owned_by(owner).await?;
+    let (leader, owner, session) = world.session_of_follower().await?;
     turmoil::partition(host(owner), spark::HOST);
     let job = world.accepted(leader, &session, WRITE).await?;
     crash_replicas(&world, leader, job).await?;
@@ -164,9 +160,7 @@ pub(crate) async fn a_write_that_spark_has_dropped_does_not_run_again_though_a_r
 /// The owner of a session is cut off from the other nodes but not from Spark. It must stop by
 /// itself.
 async fn the_owner_is_cut_off(world: World, how: Cut) -> Result<()> {
-    let leader = world.ready().await?;
-    let owner = others(leader)[0];
-    let session = world.session_owned_by(owner).await?;
+    let (leader, owner, session) = world.session_of_follower().await?;
     let before = world.owner(leader, &session).await?;
     let code = World::slow_statement("moves", LASTS);
     let job = world.accepted(leader, &session, &code).await?;
@@ -212,9 +206,7 @@ pub(crate) async fn the_owner_does_not_hear(world: World) -> Result<()> {
 
 /// The owner of a session loses its connection to Spark for a while. Nothing may run twice.
 pub(crate) async fn spark_is_cut_off(world: World) -> Result<()> {
-    let leader = world.ready().await?;
-    let owner = others(leader)[0];
-    let session = world.session_owned_by(owner).await?;
+    let (leader, owner, session) = world.session_of_follower().await?;
     let code = World::slow_statement("goes on", LASTS);
     let job = world.accepted(leader, &session, &code).await?;
     world.until_running("goes on").await?;

@@ -231,11 +231,9 @@ impl Process {
                 reason: START_ERROR.to_owned(),
             };
             let (id, secret) = (self.spec.id.clone(), self.spec.secret.clone());
-            let answer = self.world.at(node, |inside| async move {
-                let caller = inside.service.caller(Instant::now());
+            let answer = self.world.call(node, |service, caller| async move {
                 Box::pin(
-                    inside
-                        .service
+                    service
                         .servers
                         .on_server_report(&caller, &id, &secret, report),
                 )

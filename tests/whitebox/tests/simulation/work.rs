@@ -9,9 +9,22 @@ use libra_api::SubmitRequest;
 use libra_proto::registry::{StatementRecord, StatementSource, StatementState};
 use libra_proto::types::{JobId, SessionId};
 use libra_service::{ServiceError, Submission};
-use tokio::time::Instant;
 
+use super::scenarios::others;
 use super::world::{NODES, World};
+
+/// A statement as the REST port submits it, with this Idempotency-Key.
+pub(crate) fn submission(session: &str, code: &str, key: &str) -> Result<Submission> {
+    Ok(Submission {
+        session: session.parse()?,
+        request: SubmitRequest::sql(code),
+        idempotency_key: key.to_owned(),
+        body_hash: Vec::new(),
+        client: None,
+        source: StatementSource::Rest,
+        trace_context: None,
+    })
+}
 
 impl World {
     /// Submits a statement once, to node `at`.
@@ -33,22 +46,11 @@ impl World {
         limit: Option<Duration>,
         key: &str,
     ) -> Result<Result<Arc<StatementRecord>, ServiceError>> {
-        let submission = Submission {
-            session: session.parse()?,
-            request: SubmitRequest {
-                timeout_seconds: limit.map(|limit| limit.as_secs_f64()),
-                ..SubmitRequest::sql(code)
-            },
-            idempotency_key: key.to_owned(),
-            body_hash: Vec::new(),
-            client: None,
-            source: StatementSource::Rest,
-            trace_context: None,
-        };
+        let mut submission = submission(session, code, key)?;
+        submission.request.timeout_seconds = limit.map(|limit| limit.as_secs_f64());
         self.tell(format!("submit at node {at}: {code}"));
-        self.at(at, |inside| async move {
-            let caller = inside.service.caller(Instant::now());
-            let submitted = Box::pin(inside.service.statements.submit(&caller, submission)).await?;
+        self.call(at, |service, caller| async move {
+            let submitted = Box::pin(service.statements.submit(&caller, submission)).await?;
             Ok(submitted.statement.record)
         })
         .await
@@ -79,13 +81,8 @@ impl World {
         at: u64,
         job: JobId,
     ) -> Result<Result<Arc<StatementRecord>, ServiceError>> {
-        self.at(at, move |inside| async move {
-            let caller = inside.service.caller(Instant::now());
-            let found = inside
-                .service
-                .statements
-                .statement(&caller, job, None)
-                .await?;
+        self.call(at, move |service, caller| async move {
+            let found = service.statements.statement(&caller, job, None).await?;
             Ok(found.record)
         })
         .await
@@ -93,19 +90,13 @@ impl World {
 
     /// Waits until node `at` reports that the statement has succeeded.
     pub(crate) async fn succeeds(&self, at: u64, job: JobId) -> Result<Arc<StatementRecord>> {
-        let what = format!("{job} has succeeded, says node {at}");
-        let ended = || async {
-            let record = self.read(at, job).await??;
-            let state = record.state();
-            ensure!(
-                !state.has_ended() || state == StatementState::Succeeded,
-                "{job} ended {state:?}: {:?}",
-                record.error
-            );
-            Ok(state == StatementState::Succeeded)
-        };
-        self.until(&what, ended).await?;
-        Ok(self.read(at, job).await??)
+        let record = self.ends(at, job).await?;
+        let (state, error) = (record.state(), &record.error);
+        ensure!(
+            state == StatementState::Succeeded,
+            "{job} ended {state:?}: {error:?}"
+        );
+        Ok(record)
     }
 
     /// Submits a statement and waits for its success, both at node `at`.
@@ -137,9 +128,8 @@ impl World {
 
     /// Reads the whole result from a node that has it.
     pub(crate) async fn bytes(&self, at: u64, job: JobId) -> Result<Vec<u8>> {
-        let bytes = self.at(at, move |inside| async move {
-            let caller = inside.service.caller(Instant::now());
-            let open = inside.service.results.result(&caller, job, None).await?;
+        let bytes = self.call(at, move |service, caller| async move {
+            let open = service.results.result(&caller, job, None).await?;
             let mut bytes = Vec::new();
             if let Some(reader) = open.reader {
                 let mut parts = Box::pin(reader.arrow_stream());
@@ -172,6 +162,13 @@ impl World {
             }
         }
         anyhow::bail!("no session came to node {owner}")
+    }
+
+    /// Waits for the cluster. Returns the leader, a follower, and a session that this follower owns.
+    pub(crate) async fn session_of_follower(&self) -> Result<(u64, u64, String)> {
+        let leader = self.ready().await?;
+        let owner = others(leader)[0];
+        Ok((leader, owner, self.session_owned_by(owner).await?))
     }
 
     /// Waits until Spark runs a statement that contains `text`.

@@ -15,7 +15,7 @@ use libra_proto::types::NodeId;
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
 use libra_raft::store::backend::MemoryBackend;
-use libra_service::BackgroundService;
+use libra_service::{BackgroundService, Caller};
 use libra_tests::stub::engine::Execution;
 use libra_tests::stub::server::StubSpark;
 use libra_tests::stub::speakers::Turn;
@@ -314,6 +314,23 @@ impl World {
         answered
             .with_context(|| format!("node {id} does not answer"))?
             .with_context(|| format!("node {id} died over the answer"))
+    }
+
+    /// Calls the service of a node, as an anonymous client.
+    pub(crate) async fn call<F>(
+        &self,
+        id: u64,
+        call: impl FnOnce(BackgroundService, Caller) -> F + Send + 'static,
+    ) -> Result<F::Output>
+    where
+        F: Future + Send + 'static,
+        F::Output: Send + 'static,
+    {
+        self.at(id, move |inside| {
+            let caller = inside.service.caller(Instant::now());
+            call(inside.service, caller)
+        })
+        .await
     }
 
     /// Reads a node's own copy of the registry.

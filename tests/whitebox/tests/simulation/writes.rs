@@ -9,9 +9,8 @@ use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::JobId;
 use libra_tests::Write;
 use libra_tests::harness::State;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::scenarios::others;
 use super::spark;
 use super::world::{World, host};
 
@@ -44,9 +43,7 @@ pub(crate) async fn a_cancelled_write_writes_nothing_though_its_owner_crashes(
 }
 
 async fn writes(world: World, meanwhile: Meanwhile) -> Result<()> {
-    let leader = world.ready().await?;
-    let owner = others(leader)[0];
-    let session = world.session_owned_by(owner).await?;
+    let (leader, owner, session) = world.session_of_follower().await?;
     let stopped = (0..WRITES).map(|number| stopped(&world, leader, &session, number));
     let inject = inject(&world, owner, meanwhile);
     let (jobs, ()) = tokio::try_join!(try_join_all(stopped), inject)?;
@@ -133,9 +130,8 @@ impl World {
     /// Requests a cancel repeatedly until it is acknowledged.
     pub(crate) async fn cancel(&self, at: u64, job: JobId) -> Result<()> {
         let acknowledged = || async {
-            let cancelled = self.at(at, move |inside| async move {
-                let caller = inside.service.caller(Instant::now());
-                inside.service.statements.cancel(&caller, job, None).await
+            let cancelled = self.call(at, move |service, caller| async move {
+                service.statements.cancel(&caller, job, None).await
             });
             Ok(cancelled.await?.is_ok())
         };

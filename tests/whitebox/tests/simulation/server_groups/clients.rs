@@ -8,15 +8,14 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use futures::future::try_join_all;
-use libra_api::SubmitRequest;
-use libra_proto::registry::{StatementRecord, StatementSource, StatementState};
+use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::{ErrorClass, JobId};
-use libra_service::Submission;
 use libra_tests::stub::engine::Execution;
 use tokio::time::{Instant, sleep};
 
 use super::groups::{Groups, SECOND};
 use crate::spark_cluster::START_ERROR;
+use crate::work::submission;
 use crate::world::{NODES, World};
 
 /// Longer than the longest day, in which the cluster can be full, and the longest pause after failed starts.
@@ -139,25 +138,12 @@ impl<'a> Client<'a> {
         // The answer of a node that crashes is lost. The key lets the next one find the statement.
         let key = uuid::Uuid::new_v4().to_string();
         let submit = async || {
-            let submission = Submission {
-                session: self.session.parse()?,
-                request: SubmitRequest {
-                    pool: Some(self.pool.to_owned()),
-                    ..SubmitRequest::sql(code)
-                },
-                idempotency_key: key.clone(),
-                body_hash: Vec::new(),
-                client: None,
-                source: StatementSource::Rest,
-                trace_context: None,
-            };
+            let mut submission = submission(&self.session, code, &key)?;
+            submission.request.pool = Some(self.pool.to_owned());
             let user = self.user.parse()?;
-            let submitted = world.at(world.one_of(&NODES), |inside| async move {
-                let caller = inside
-                    .service
-                    .caller(Instant::now())
-                    .with_unchecked_name(Some(user));
-                Box::pin(inside.service.statements.submit(&caller, submission)).await
+            let submitted = world.call(world.one_of(&NODES), |service, caller| async move {
+                let caller = caller.with_unchecked_name(Some(user));
+                Box::pin(service.statements.submit(&caller, submission)).await
             });
             Ok(JobId(submitted.await??.statement.record.job))
         };
@@ -206,10 +192,8 @@ impl<'a> Client<'a> {
     async fn until_ended(&self, job: JobId) -> Result<Arc<StatementRecord>> {
         let (world, deadline) = (&self.groups.world, Instant::now() + MAX_WAIT);
         let poll = async || {
-            let found = world.at(world.one_of(&NODES), move |inside| async move {
-                let caller = inside.service.caller(Instant::now());
-                inside
-                    .service
+            let found = world.call(world.one_of(&NODES), move |service, caller| async move {
+                service
                     .statements
                     .await_statement(&caller, job, None, Instant::now() + 8 * SECOND)
                     .await

@@ -64,12 +64,10 @@ impl Groups {
                 vec![world.until_some("the group exists", seeded).await?],
             );
         }
-        let pool = world.at(leader, |inside| async move {
+        let pool = world.call(leader, |service, caller| async move {
             let change = FieldChanges::default().with("serverGroup", GROUPS[0]);
-            let caller = inside.service.caller(Instant::now());
             anyhow::Ok(
-                inside
-                    .service
+                service
                     .pools
                     .put_pool(&caller, &GROUPS[0].parse()?, &change)
                     .await?,
@@ -114,10 +112,8 @@ impl Groups {
             let (name, given) = (group.parse()?, given.clone());
             let put = self
                 .world
-                .at(self.world.one_of(&NODES), |inside| async move {
-                    let caller = inside.service.caller(Instant::now());
-                    inside
-                        .service
+                .call(self.world.one_of(&NODES), |service, caller| async move {
+                    service
                         .servers
                         .put_server_group(&caller, &name, &given, OtherSettings::KeepExcept(&[]))
                         .await

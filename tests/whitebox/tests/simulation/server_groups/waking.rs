@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use libra_proto::admin::WaitReason;
 use libra_proto::types::JobId;
 use libra_service::{ErrorCode, NameQuery};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::clients::{Client, Outcome};
 use super::groups::{GROUPS, Groups, SECOND};
@@ -72,12 +72,8 @@ async fn script(groups: &Groups) -> Result<()> {
 async fn until_waiting_for(world: &World, job: JobId, reason: WaitReason) -> Result<()> {
     let waits = || async {
         sleep(SECOND).await;
-        let found = world.at(world.one_of(&NODES), move |inside| async move {
-            inside
-                .service
-                .statements
-                .statement(&inside.service.caller(Instant::now()), job, None)
-                .await
+        let found = world.call(world.one_of(&NODES), move |service, caller| async move {
+            service.statements.statement(&caller, job, None).await
         });
         let found = found.await??.waiting_for.unwrap_or_default();
         ensure!(found.reason() == reason, "it waits for {found:?}");
@@ -91,11 +87,9 @@ async fn until_waiting_for(world: &World, job: JobId, reason: WaitReason) -> Res
 /// Returns the error, if any.
 async fn complete_names(world: &World, session: &str) -> Result<Option<ErrorCode>> {
     let session = session.parse()?;
-    let names = world.at(world.one_of(&NODES), |inside| async move {
-        let caller = inside.service.caller(Instant::now());
+    let names = world.call(world.one_of(&NODES), |service, caller| async move {
         Box::pin(
-            inside
-                .service
+            service
                 .sessions
                 .names(&caller, &session, &NameQuery::Tables),
         )
