@@ -65,7 +65,7 @@ fn a_fault_that_cannot_be_injected_is_named_and_fails_the_run() -> Result<()> {
         .args(line.split(' '))
         .arg(report.path())
         .output()?;
-    // `tests/run` repeats this line at its end.
+    // `tests/run` repeats the reason at its end.
     let verdict = "verdict: UNKNOWN, which is no pass: black-hole cannot be injected: needs network namespaces";
     ensure!(
         String::from_utf8_lossy(&output.stdout).contains(verdict),
