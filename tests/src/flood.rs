@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use bytes::Bytes;
 use libra_proto::spark::execute_plan_request::{RequestOption, request_option};
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
@@ -50,36 +50,6 @@ pub struct Size {
     pub plan_mb: usize,
 }
 
-/// The node, and the user who floods it.
-#[derive(Debug, Clone)]
-pub struct Target {
-    /// Address of REST.
-    http: SocketAddr,
-    /// Address of Spark Connect.
-    connect: SocketAddr,
-    /// The user's token.
-    token: String,
-}
-
-impl Target {
-    /// The node as the target of the user with this token.
-    ///
-    /// # Errors
-    /// If the node's address cannot be parsed.
-    pub fn of(node: &Libra, token: &str) -> Result<Self> {
-        let (_, http) = node.api.base().split_once("://").context("no scheme")?;
-        Ok(Self {
-            http: http.parse()?,
-            connect: format!("127.0.0.1:{}", node.connect()).parse()?,
-            token: token.to_owned(),
-        })
-    }
-
-    fn bearer(&self) -> String {
-        format!("Bearer {}", self.token)
-    }
-}
-
 /// Pauses the pool of the flood, with the administrator's token.
 ///
 /// # Errors
@@ -95,14 +65,15 @@ pub async fn pause_pool(node: &Libra, admin: &str) -> Result<()> {
     Ok(())
 }
 
-/// Starts to flood the node. Dropping the returned value ends the flood.
+/// Starts to flood the node as the user with this token. Dropping the returned value ends the flood.
 ///
 /// # Errors
 /// If the node refuses the statement that the streams follow.
-pub async fn start(target: &Target, size: &Size) -> Result<JoinSet<()>> {
-    let (host, bearer) = (target.http, target.bearer());
+pub async fn start(node: &Libra, token: &str, size: &Size) -> Result<JoinSet<()>> {
+    let host: SocketAddr = node.api.base().trim_start_matches("http://").parse()?;
+    let bearer = format!("Bearer {token}");
     let head = format!("HTTP/1.1\r\nHost: {host}\r\nAuthorization: {bearer}\r\n");
-    let job = submit(target).await?;
+    let job = submit(&node.api, token).await?;
     let unfinished = format!(
         "POST /api/v1/sessions/default/statements {head}Content-Type: application/json\r\n\
          Content-Length: 1000000\r\n\r\n{{\"code\": \""
@@ -118,7 +89,7 @@ pub async fn start(target: &Target, size: &Size) -> Result<JoinSet<()>> {
             flood.spawn(hold_again(host, text.clone()));
         }
     }
-    let endpoint = Endpoint::from_shared(format!("http://{}", target.connect))?;
+    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.connect()))?;
     let connect = Connect {
         rpc: SparkConnectServiceClient::new(endpoint.connect_lazy()),
         bearer: bearer.parse()?,
@@ -132,11 +103,10 @@ pub async fn start(target: &Target, size: &Size) -> Result<JoinSet<()>> {
 }
 
 /// Submits a statement that waits in the paused pool.
-async fn submit(target: &Target) -> Result<String> {
-    let api = Api::new(&format!("http://{}", target.http))?;
+async fn submit(api: &Api, token: &str) -> Result<String> {
     let request = api
         .request(reqwest::Method::POST, "sessions/default/statements?wait=0")
-        .bearer_auth(&target.token)
+        .bearer_auth(token)
         .json(&serde_json::json!({"code": "SELECT 1", "pool": POOL}));
     let queued: Statement = api.send(request).await?.json(&[202])?;
     Ok(queued.job_id)

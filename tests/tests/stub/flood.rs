@@ -1,7 +1,7 @@
 //! One user who takes all they can get of a node disturbs nobody else.
 
 use anyhow::{Result, ensure};
-use libra_tests::flood::{Size, Target, pause_pool, start};
+use libra_tests::flood::{Size, pause_pool, start};
 use libra_tests::harness::{Api, Libra, create_token, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub};
 use reqwest::Method;
@@ -34,7 +34,7 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
         plans: 4,
         plan_mb: 3,
     };
-    let _flood = start(&Target::of(&node, &flooding)?, &size).await?;
+    let _flood = start(&node, &flooding, &size).await?;
 
     let refused = until_some("the user to reach their share", TIME_LIMIT, || async {
         let request = node.api.request(Method::GET, "me").bearer_auth(&flooding);
