@@ -96,7 +96,7 @@ fn accepted(attempts: &[&Submitted], found: &HashMap<&str, u64>) -> Option<Event
     let first = attempts.first()?;
     let began = attempts.iter().map(|attempt| attempt.span.began).min()?;
     let ok = attempts.iter().filter_map(|attempt| match &attempt.answer {
-        Answer::Ok(job) => Some((attempt.span.ended, number(job)?)),
+        Answer::Ok(job) => Some((attempt.span.ended, job.parse::<JobId>().ok()?.0)),
         Answer::Refused(_) | Answer::Unknown(_) => None,
     });
     let acknowledged: Option<(Micros, u64)> = ok.min();
@@ -108,10 +108,6 @@ fn accepted(attempts: &[&Submitted], found: &HashMap<&str, u64>) -> Option<Event
             operation: Operation::Write(*found.get(first.work.code.as_str())?),
         }),
     }
-}
-
-fn number(job: &str) -> Option<u64> {
-    job.strip_prefix("job-")?.parse().ok()
 }
 
 fn registers(evidence: &Evidence) -> BTreeMap<String, Vec<Event>> {

@@ -101,8 +101,7 @@ impl Work {
         // Only a cancel ends these statements, so the client must learn their job ids.
         let key = dice.below(10) < 4 || kind == Kind::Cancelled;
         let (code, wants) = match dialect {
-            Dialect::Stub if kind == Kind::Writing => writing(marker, dice),
-            Dialect::Stub => on_stub(kind, marker),
+            Dialect::Stub => on_stub(kind, marker, dice),
             Dialect::Spark => on_spark(kind, marker),
         };
         let timed = kind == Kind::Writing && dice.once_in(4);
@@ -171,7 +170,7 @@ fn writing(marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd) {
     (code, ExpectedEnd::Written(WRITTEN_ROWS))
 }
 
-fn on_stub(kind: Kind, marker: Marker) -> (String, ExpectedEnd) {
+fn on_stub(kind: Kind, marker: Marker, dice: &mut Dice) -> (String, ExpectedEnd) {
     let Shape(count, payload, batch) = shape(kind);
     let does = match kind {
         Kind::Short => "",
@@ -180,7 +179,7 @@ fn on_stub(kind: Kind, marker: Marker) -> (String, ExpectedEnd) {
         Kind::Slow => " delay_ms=1200",
         Kind::Failing => " delay_ms=30 error=DIVIDE_BY_ZERO",
         Kind::Cancelled => " delay_ms=30000",
-        Kind::Writing => " writes=25",
+        Kind::Writing => return writing(marker, dice),
     };
     let code = format!(
         "/* stub: rows={count} row_bytes={payload} batch_rows={batch}{does} */ SELECT {marker}"

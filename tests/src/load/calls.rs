@@ -21,8 +21,8 @@ const ARROW: &str = "application/vnd.apache.arrow.stream";
 /// Result of reading a statement.
 #[derive(Debug)]
 pub(crate) enum Lookup {
-    /// The statement.
-    Found(Box<Statement>),
+    /// The statement's state.
+    Found(State),
     /// There is no statement with this id.
     NotFound,
     /// No response, or one without the statement's state.
@@ -104,21 +104,20 @@ impl Calls {
         };
         let seen = observation(&found.job_id, span, found.state);
         self.recorder.note(|history| history.seen.push(seen));
-        Lookup::Found(Box::new(found))
+        Lookup::Found(found.state)
     }
 
-    /// Reads the newest statements of all clients. False without a response.
-    pub(crate) async fn look_at_all(&self) -> bool {
+    /// Reads the newest statements of all clients.
+    pub(crate) async fn look_at_all(&self) {
         let (span, reply) = self.get("statements?limit=50").await;
         let list = reply.and_then(|reply| reply.json::<StatementList>(&[200]));
-        let Ok(list) = list else { return false };
+        let Ok(list) = list else { return };
         self.recorder.note(|history| {
             let sights = list.statements.iter();
             history.seen.extend(
                 sights.map(|statement| observation(&statement.job_id, span, statement.state)),
             );
         });
-        true
     }
 
     /// Requests a cancel. True if it was acknowledged.

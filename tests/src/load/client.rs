@@ -122,9 +122,7 @@ pub(crate) async fn follow(calls: &Calls, job: &str) -> Option<State> {
     let deadline = Instant::now() + RETRY_LIMIT;
     while Instant::now() < deadline {
         match calls.look(job, 1).await {
-            Lookup::Found(statement) if statement.state.has_ended() => {
-                return Some(statement.state);
-            }
+            Lookup::Found(state) if state.has_ended() => return Some(state),
             Lookup::Found(_) => {}
             Lookup::NotFound => return None,
             Lookup::NoResponse => sleep(RETRY_PAUSE).await,

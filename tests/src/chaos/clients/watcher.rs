@@ -18,9 +18,7 @@ pub(super) async fn run(calls: Calls, sessions: Vec<String>, mut dice: Dice, sto
             return;
         };
         match dice.below(4) {
-            0 => {
-                calls.look_at_all().await;
-            }
+            0 => calls.look_at_all().await,
             1 => owner(&calls, session).await,
             _ => newest(&calls, session).await,
         }
