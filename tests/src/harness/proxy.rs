@@ -12,26 +12,21 @@ mod source;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
 
-/// Size of a buffer in bytes, and maximum number of buffers in transit in one direction.
+/// Size of a buffer in bytes.
 const BUFFER_SIZE: usize = 16 << 10;
-const MAX_BUFFERS: usize = 64;
 
 /// State of one direction between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flow {
     /// No fault.
     Open,
-    /// Bytes arrive later by this time.
-    Late(Duration),
     /// Bytes are held back silently. They arrive once the flow is open again.
     Held,
 }
@@ -180,46 +175,28 @@ async fn connection(
     let _ = client.set_zero_linger();
 }
 
-/// Forwards one direction until it ends. Each buffer is sent when it is due and the flow allows it.
+/// Forwards one direction until it ends. Each buffer is sent when the flow allows it.
 async fn carry(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     direction: Direction,
     rules: &watch::Receiver<Rules>,
 ) -> Result<()> {
-    let (pieces, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(MAX_BUFFERS);
-    let (mut reading, mut writing) = (rules.clone(), rules.clone());
-    let read = async move {
-        loop {
-            let mut piece = vec![0; BUFFER_SIZE];
-            let length = from.read(&mut piece).await?;
-            if length == 0 {
-                return Ok(());
-            }
-            piece.truncate(length);
-            let late = match reading.borrow_and_update().of(direction) {
-                Flow::Late(time) => time,
-                Flow::Open | Flow::Held => Duration::ZERO,
-            };
-            let sent = pieces.send((Instant::now() + late, piece)).await;
-            sent.ok().context("the other side is gone")?;
+    let (mut rules, mut buffer) = (rules.clone(), vec![0; BUFFER_SIZE]);
+    loop {
+        let length = from.read(&mut buffer).await?;
+        if length == 0 {
+            return Ok(to.shutdown().await?);
         }
-    };
-    let write = async move {
-        while let Some((at, piece)) = due.recv().await {
-            sleep_until(at).await;
-            let flows = |rules: &Rules| rules.of(direction) != Flow::Held;
-            writing.wait_for(flows).await?;
-            to.write_all(&piece).await?;
-        }
-        to.shutdown().await?;
-        anyhow::Ok(())
-    };
-    tokio::try_join!(read, write).map(|((), ())| ())
+        rules.wait_for(|it| it.of(direction) == Flow::Open).await?;
+        to.write_all(&buffer[..length]).await?;
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::harness::free_port;
 
@@ -251,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn holds_and_delays_bytes_in_each_direction() {
+    async fn holds_bytes_in_each_direction() {
         let (links, port) = echo().await;
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))
             .await
@@ -265,10 +242,5 @@ mod tests {
             links.heal();
             assert_eq!(answered(&mut stream, TIME_LIMIT).await, Some(7));
         }
-        links.around(1, Flow::Late(NOTHING_FOR / 2));
-        let sent = Instant::now();
-        stream.write_u8(9).await.unwrap();
-        assert_eq!(answered(&mut stream, TIME_LIMIT).await, Some(9));
-        assert!(sent.elapsed() >= NOTHING_FOR);
     }
 }
