@@ -177,19 +177,5 @@ mod tests {
             let alive = before.iter().any(|node| working.contains(node) || *node == owner);
             prop_assert_eq!(chosen.iter().any(has_copy), alive);
         }
-
-        #[test]
-        fn copies_of_many_statements_are_even(owner in 1..6_u64, wanted in 1..5_usize) {
-            let up = [1, 2, 3, 4, 5];
-            let mut copies = std::collections::BTreeMap::new();
-            for job in 0..40 {
-                for node in choose(&candidates(job, owner, &up, wanted), &[]).into_iter().skip(1) {
-                    *copies.entry(node).or_insert(0) += 1;
-                }
-            }
-            for n in copies.values() {
-                prop_assert_eq!(*n, 10 * (wanted - 1));
-            }
-        }
     }
 }

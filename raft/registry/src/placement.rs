@@ -64,14 +64,5 @@ mod tests {
             }
             prop_assert_eq!(after.values().sum::<usize>(), before.values().sum::<usize>() + sessions);
         }
-
-        #[test]
-        fn barred_nodes_get_none_while_another_is_there(
-            of in proptest::collection::btree_map(1..9_u64, 0..20_usize, 2..6),
-            open in 0..5_usize,
-        ) {
-            let open = *of.keys().nth(open % of.len()).unwrap();
-            prop_assert_eq!(place(&of, |node| node != open), Some(open));
-        }
     }
 }

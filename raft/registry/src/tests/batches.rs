@@ -35,16 +35,21 @@ fn accepted(bench: &mut Bench, submit: SubmitBatch) -> (u64, bool) {
     }
 }
 
-fn launch(batch: u64, attempt: u32, secret: &[u8]) -> Kind {
-    let launch = Launch {
-        attempt,
+fn launch_with(batch: u64, secret: &[u8], change: impl FnOnce(&mut Launch)) -> Kind {
+    let mut launch = Launch {
+        attempt: 1,
         secret_hash: secret.to_vec(),
         ..Launch::default()
     };
+    change(&mut launch);
     Kind::LaunchBatch(LaunchBatch {
         batch,
         launch: Some(launch),
     })
+}
+
+fn launch(batch: u64, attempt: u32, secret: &[u8]) -> Kind {
+    launch_with(batch, secret, |it| it.attempt = attempt)
 }
 
 fn admit(batch: u64, process: &str, secret: &[u8]) -> Kind {
@@ -95,7 +100,7 @@ fn running(bench: &mut Bench) -> u64 {
 #[test]
 fn only_the_first_driver_is_ever_admitted() {
     let mut bench = bench();
-    let (batch, _) = accepted(&mut bench, submit_file("/a.py"));
+    let batch = accepted_of(&mut bench, "ann");
     let refused = RejectionCode::DriverRefused;
     assert_eq!(bench.code(admit(batch, "d", &SECRET)), refused, "queued");
     bench.done(launch(batch, 1, &[9]));
@@ -127,22 +132,13 @@ fn only_the_first_driver_is_ever_admitted() {
 #[test]
 fn the_name_of_a_driver_can_come_after_its_admission() {
     let mut bench = bench();
-    let (batch, _) = accepted(&mut bench, submit_file("/a.py"));
+    let batch = accepted_of(&mut bench, "ann");
     bench.done(launch(batch, 1, &SECRET));
     let other = bench.code(launch(batch, 1, &[9]));
     assert_eq!(other, RejectionCode::IllegalTransition, "of another leader");
     bench.done(admit(batch, "first", &SECRET));
     let named = |name: &str, secret: &[u8]| {
-        let launch = Launch {
-            attempt: 1,
-            secret_hash: secret.to_vec(),
-            submission: name.to_owned(),
-            ..Launch::default()
-        };
-        Kind::LaunchBatch(LaunchBatch {
-            batch,
-            launch: Some(launch),
-        })
+        launch_with(batch, secret, |it| it.submission = name.to_owned())
     };
     let has_driver = RejectionCode::BatchHasDriver;
     bench.rejects(named("other", &[9]), has_driver);
@@ -246,21 +242,9 @@ fn a_user_leaves_drivers_to_others_who_wait() {
 }
 
 /// Launches a driver that finds no machine.
-fn waits(batch: u64, at_ms: u64) -> Kind {
-    waits_for(batch, at_ms, "memory")
-}
-
 fn waits_for(batch: u64, at_ms: u64, what: &str) -> Kind {
-    let launch = Launch {
-        attempt: 1,
-        at_ms,
-        secret_hash: SECRET.to_vec(),
-        waits_for: what.to_owned(),
-        ..Launch::default()
-    };
-    Kind::LaunchBatch(LaunchBatch {
-        batch,
-        launch: Some(launch),
+    launch_with(batch, &SECRET, |it| {
+        (it.at_ms, it.waits_for) = (at_ms, what.to_owned())
     })
 }
 
@@ -273,7 +257,7 @@ fn unplaced(bench: &Bench, since_ms: u64) -> Vec<u64> {
 fn one_large_driver_without_a_machine_does_not_block_others_forever() {
     let mut bench = bench();
     accepted_of(&mut bench, "ann");
-    bench.done(waits(1, 1_000));
+    bench.done(waits_for(1, 1_000, "memory"));
     let submitted_ms = bench.now + 5_000;
     bench.now = submitted_ms;
     accepted_of(&mut bench, "bob");
@@ -293,7 +277,7 @@ fn drivers_without_a_machine_do_not_block_others_forever() {
     let mut bench = bench();
     for batch in 1..=4 {
         accepted_of(&mut bench, "ann");
-        bench.done(waits(batch, 1_000 + batch));
+        bench.done(waits_for(batch, 1_000 + batch, "memory"));
     }
     assert_eq!(unplaced(&bench, 2_000), [0_u64; 0], "nobody waits for them");
     accepted_of(&mut bench, "bob");
@@ -319,10 +303,10 @@ fn drivers_without_a_machine_do_not_block_others_forever() {
 fn a_cancelled_batch_never_starts_or_is_stopped_by_its_driver() {
     let mut bench = bench();
 
-    let (queued, _) = accepted(&mut bench, submit_file("/a.py"));
+    let queued = accepted_of(&mut bench, "ann");
     bench.done(cancel_batch(queued));
     assert_eq!(state(&bench, queued).0, BatchState::Cancelled);
-    let (starting, _) = accepted(&mut bench, submit_file("/a.py"));
+    let starting = accepted_of(&mut bench, "ann");
     bench.done(launch(starting, 1, &SECRET));
     bench.done(cancel_batch(starting));
     let late = admit(starting, "d", &SECRET);
@@ -387,6 +371,14 @@ fn put(user: &str, name: &str, content: u8, length: u64) -> Kind {
     })
 }
 
+fn remove_file(name: &str) -> Kind {
+    let files = vec![FileName {
+        user: "ann".to_owned(),
+        name: name.to_owned(),
+    }];
+    Kind::RemoveFiles(RemoveFiles { files })
+}
+
 #[test]
 fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
     let mut bench = bench();
@@ -422,11 +414,7 @@ fn a_batch_keeps_the_files_that_were_there_when_it_was_accepted() {
         !has(&bench, 2) && has(&bench, 3),
         "nobody needs it any more"
     );
-    let files = vec![FileName {
-        user: "ann".to_owned(),
-        name: "a.py".to_owned(),
-    }];
-    assert!(bench.changed(Kind::RemoveFiles(RemoveFiles { files })));
+    assert!(bench.changed(remove_file("a.py")));
     assert!(!has(&bench, 3) && has(&bench, 1));
 }
 
@@ -442,11 +430,7 @@ fn uploads_have_a_limit_and_lost_copies_are_found() {
     bench.rejects(full, RejectionCode::TooManyFileBytes);
     // The same content takes no room.
     bench.done(put("ann", "c", 1, 60));
-    let files = vec![FileName {
-        user: "ann".to_owned(),
-        name: "c".to_owned(),
-    }];
-    bench.done(Kind::RemoveFiles(RemoveFiles { files }));
+    bench.done(remove_file("c"));
     bench.done(put("ann", "a", 2, 100));
     let missing = bench.registry.missing_copies(9);
     let targets: Vec<_> = missing.iter().map(|it| (it.length, it.target.0)).collect();
@@ -478,9 +462,8 @@ fn nobody_knows_how_a_restored_batch_went_on() {
     let ended = running(&mut old);
     old.done(end(ended, "d", None));
     let started = running(&mut old);
-    let records: Vec<_> = old.registry.snapshot().collect();
     let mut new = bench();
-    restores::restore(&mut new, &records, restores::end(0));
+    restores::restore(&mut new, &old.records(), restores::end(0));
     assert_eq!(state(&new, ended), (BatchState::Succeeded, ""));
     let unknown = (BatchState::Failed, "LIBRA_OUTCOME_UNKNOWN");
     assert_eq!(state(&new, started), unknown);

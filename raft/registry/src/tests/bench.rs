@@ -107,7 +107,11 @@ impl Bench {
 
     /// Applies a command that must be refused.
     pub(super) fn refused(&mut self, kind: Kind) -> Rejection {
-        match self.apply(kind) {
+        self.refused_command(&self.command(kind))
+    }
+
+    pub(super) fn refused_command(&mut self, command: &Command) -> Rejection {
+        match self.apply_command(command) {
             applied::Result::Rejected(rejection) => rejection,
             other => panic!("not refused: {other:?}"),
         }
@@ -172,6 +176,19 @@ impl Bench {
         self.submitted(Kind::Submit(submit)).statement.unwrap()
     }
 
+    /// A statement with a new operation id.
+    pub(super) fn next_submit(&self, session: &str, pool: &str) -> Submit {
+        submit_to(
+            session,
+            pool,
+            &format!("op-{}", self.registry.applied_index()),
+        )
+    }
+
+    pub(super) fn records(&self) -> Vec<SnapshotRecord> {
+        self.registry.snapshot().collect()
+    }
+
     pub(super) fn session(&self, id: &str) -> &SessionRecord {
         self.registry.session(&sid(id)).unwrap()
     }
@@ -193,6 +210,10 @@ impl Bench {
 
     pub(super) fn error_class(&self, job: u64) -> &str {
         &self.statement(job).error.as_ref().unwrap().error_class
+    }
+
+    pub(super) fn error_message(&self, job: u64) -> &str {
+        &self.statement(job).error.as_ref().unwrap().message
     }
 }
 
@@ -280,6 +301,18 @@ pub(super) fn create_on(server: &str, session: &str, spark: &str) -> Kind {
     })
 }
 
+/// A session with a new server of its own.
+pub(super) fn exclusive_session(session: &str, server_id: &str) -> CreateSession {
+    CreateSession {
+        server: format!("session/{session}"),
+        new_server: Some(NewServer {
+            id: server_id.to_owned(),
+            ..NewServer::default()
+        }),
+        ..create_session(session, &format!("spark-of-{server_id}"))
+    }
+}
+
 pub(super) fn reopen(session: &str, spark: &str) -> Kind {
     Kind::CreateSession(CreateSession {
         reopen: true,
@@ -295,13 +328,17 @@ pub(super) fn incarnation(spark: &str) -> Incarnation {
     }
 }
 
-pub(super) fn open(session: &str, epoch: u64, spark: &str) -> Kind {
-    Kind::OpenSession(OpenSession {
+pub(super) fn open_session(session: &str, epoch: u64, spark: &str) -> OpenSession {
+    OpenSession {
         session_id: session.to_owned(),
         epoch,
         incarnation: Some(incarnation(spark)),
         ..OpenSession::default()
-    })
+    }
+}
+
+pub(super) fn open(session: &str, epoch: u64, spark: &str) -> Kind {
+    Kind::OpenSession(open_session(session, epoch, spark))
 }
 
 pub(super) fn reset(session: &str, epoch: u64, old: &str, new: &str) -> Kind {
@@ -311,7 +348,6 @@ pub(super) fn reset(session: &str, epoch: u64, old: &str, new: &str) -> Kind {
         old_spark_session_id: old.to_owned(),
         new_spark_session_id: new.to_owned(),
         reason: "SESSION_CHANGED".to_owned(),
-        never_sent: Vec::new(),
         ..ResetSession::default()
     })
 }
@@ -326,10 +362,14 @@ pub(super) fn fail(session: &str, epoch: u64, class: &str) -> Kind {
 }
 
 pub(super) fn close(session: &str) -> Kind {
+    close_if_idle(session, 0)
+}
+
+pub(super) fn close_if_idle(session: &str, since_ms: u64) -> Kind {
     Kind::CloseSession(CloseSession {
         session_id: session.to_owned(),
         reason: "asked".to_owned(),
-        if_idle_since_ms: 0,
+        if_idle_since_ms: since_ms,
         ..CloseSession::default()
     })
 }
@@ -357,6 +397,15 @@ pub(super) fn submit(session: &str, operation: &str) -> Kind {
     Kind::Submit(submit_to(session, "default", operation))
 }
 
+/// The nodes do not reach the server.
+pub(super) fn cut_off(nodes: &[u64], server: &str) -> Vec<Unreachable> {
+    let pair = |node: &u64| Unreachable {
+        node_id: *node,
+        server: server.to_owned(),
+    };
+    nodes.iter().map(pair).collect()
+}
+
 pub(super) fn error(class: &str) -> StatementError {
     StatementError {
         error_class: class.to_owned(),
@@ -378,7 +427,6 @@ pub(super) fn finish(job: u64, epoch: u64, state: StatementState) -> Finish {
         state: state.into(),
         result,
         error,
-        needs_cleanup: false,
         ..Finish::default()
     }
 }

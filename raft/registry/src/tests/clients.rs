@@ -7,13 +7,10 @@ use libra_proto::types::ErrorClass;
 use super::bench::*;
 use super::nodes_bench::{down, register};
 
-const EXCLUSIVE_SERVER: &str = "session/host";
-
 fn client_session(session: &str, spark: &str) -> CreateSession {
     CreateSession {
         client: Some(Box::new(ClientSession {
             spark_user_id: "client/alice".to_owned(),
-            clone_of: None,
             ..ClientSession::default()
         })),
         reopen: true,
@@ -164,16 +161,9 @@ fn only_a_client_that_was_idle_for_long_makes_room() {
 #[test]
 fn guests_of_a_server_end_with_it() {
     let mut bench = Bench::new(Mode::Isolated, 1);
+    bench.done(Kind::CreateSession(exclusive_session("host", "x")));
     bench.done(Kind::CreateSession(CreateSession {
-        server: EXCLUSIVE_SERVER.to_owned(),
-        new_server: Some(NewServer {
-            id: "x".to_owned(),
-            ..NewServer::default()
-        }),
-        ..create_session("host", "spark-host")
-    }));
-    bench.done(Kind::CreateSession(CreateSession {
-        server: EXCLUSIVE_SERVER.to_owned(),
+        server: "session/host".to_owned(),
         ..client_session("guest", "spark-guest")
     }));
     bench.done(close("host"));
@@ -230,11 +220,7 @@ fn a_streaming_query_needs_no_client_but_ends_with_an_idle_session() {
     bench.now += 3_600_000;
     assert!(bench.jobs(time_out(&[job])).is_empty());
     let idle = bench.session("a").last_activity_ms;
-    bench.done(Kind::CloseSession(CloseSession {
-        session_id: "a".to_owned(),
-        if_idle_since_ms: idle,
-        ..CloseSession::default()
-    }));
+    bench.done(close_if_idle("a", idle));
     assert_ne!(bench.statement(job).cancel_requested_at_ms, 0);
 }
 

@@ -1,6 +1,5 @@
 //! Sessions being closed.
 
-use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 use libra_proto::types::{Change, JobId};
 
@@ -72,14 +71,7 @@ fn a_session_without_spark_session_closes_at_once() {
 #[test]
 fn an_idle_close_is_refused_once_something_happened() {
     let mut bench = Bench::with_open_session(1);
-    let idle_close = |since: u64| {
-        Kind::CloseSession(CloseSession {
-            session_id: "a".to_owned(),
-            reason: "idle".to_owned(),
-            if_idle_since_ms: since,
-            ..CloseSession::default()
-        })
-    };
+    let idle_close = |since| close_if_idle("a", since);
     bench.rejects(idle_close(999), RejectionCode::NotIdle);
     let job = bench.run("op-1").job;
     assert_eq!(

@@ -5,8 +5,7 @@ use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 use libra_proto::types::NodeId;
 
-use super::bench::*;
-use super::moves::Move;
+use super::moves::{Move, owner_and_epoch};
 use super::nodes_bench::*;
 use crate::Registry;
 use crate::records::FEATURE_LEVEL;
@@ -72,10 +71,7 @@ fn unreachable(step: &Move) -> Vec<Unreachable> {
 /// The owner and another node, for any job.
 fn replicas(step: &Move, registry: &Registry) -> Kind {
     let job = step.job(registry);
-    let session = registry
-        .statement(job)
-        .and_then(|statement| registry.session(&sid(&statement.session_id)));
-    let (owner, epoch) = session.map_or((1, 1), |session| (session.owner_node, session.epoch));
+    let (owner, epoch) = owner_and_epoch(registry, job);
     let epoch = if step.is_right() { epoch } else { epoch + 1 };
     put_replicas(job.0, epoch, &[owner, id(step)])
 }

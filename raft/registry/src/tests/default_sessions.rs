@@ -180,14 +180,7 @@ fn a_group_follows_the_level_of_default_unless_it_has_its_own() {
 fn bench_with_guest() -> Bench {
     let mut bench = bench(Sharing::ServerPerUser);
     let server = libra_proto::types::exclusive_name("default@ann");
-    bench.done(Kind::CreateSession(CreateSession {
-        server: server.clone(),
-        new_server: Some(NewServer {
-            id: "x".to_owned(),
-            ..NewServer::default()
-        }),
-        ..create_session("default@ann", "spark-host")
-    }));
+    bench.done(Kind::CreateSession(exclusive_session("default@ann", "x")));
     bench.done(Kind::CreateSession(CreateSession {
         server,
         client: Some(Box::default()),
@@ -225,10 +218,9 @@ fn a_default_on_a_shared_server_is_closed_when_each_user_gets_a_server() {
 #[test]
 fn a_restore_keeps_the_sessions_of_a_user_on_their_own_server() {
     let old = bench_with_guest();
-    let records: Vec<_> = old.registry.snapshot().collect();
     let mut new = bench(Sharing::ServerPerUser);
     new.register(&[1]);
-    restores::restore(&mut new, &records, restores::end(0));
+    restores::restore(&mut new, &old.records(), restores::end(0));
     for id in ["default@ann", "notebook@ann"] {
         assert_eq!(new.session(id).server, "session/default@ann");
     }

@@ -24,7 +24,6 @@ fn in_short(kind: &event::Kind) -> String {
     use event::Kind as Told;
     match kind {
         Told::LeaderElected(e) => format!("node {} leads term {}", e.node_id, e.term),
-        Told::MembersChanged(e) => format!("members {:?} {:?}", e.voters, e.learners),
         Told::NodeRegistered(e) => format!("node {} registered as {}", e.node_id, e.boot_id),
         Told::NodeStateChanged(e) => {
             format!("node {} {:?} -> {:?}", e.node_id, e.before(), e.after())
@@ -49,17 +48,12 @@ fn in_short(kind: &event::Kind) -> String {
         }
         Told::PoolRemoved(e) => format!("pool {} removed", e.name),
         Told::SettingsChanged(e) => format!("settings {}", e.version),
-        Told::FeatureLevelRaised(e) => format!("level {}", e.level),
         Told::StatementAccepted(e) => format!("{} accepted", e.job_id),
         Told::StatementStarted(e) => format!("{} started", e.job_id),
-        Told::BatchAccepted(e) => format!("{} accepted", e.batch_id),
-        Told::BatchEnded(e) => format!("{} {} {}", e.batch_id, e.state, e.error_class),
         Told::ServerChanged(e) => format!(
             "server {} slots {} draining {} made {}",
             e.name, e.slots, e.draining, e.made
         ),
-        Told::ServerGroupChanged(e) => format!("{} {}", e.action, e.server),
-        Told::ServerRemoved(e) => format!("server {} removed", e.name),
         Told::TokenCreated(e) => format!("token {} of {} created", e.id, e.user),
         Told::TokenRevoked(e) => format!("token {} of {} revoked", e.id, e.user),
         Told::GroupChanged(e) => format!(
@@ -68,9 +62,7 @@ fn in_short(kind: &event::Kind) -> String {
             if e.removed { "-" } else { "+" },
             e.users.join(" ")
         ),
-        Told::UserChanged(e) => format!("{} disabled: {}", e.user, e.disabled),
-        Told::GrantsChanged(e) => format!("{} revoked: {}", e.grants.join("; "), e.revoked),
-        Told::Restored(e) => format!("restored {} of {}", e.statements, e.cluster_name),
+        other => format!("{other:?}"),
     }
 }
 
@@ -178,10 +170,8 @@ fn pools_settings_and_leaders_are_told() {
     let leads = |term| Command {
         leader_term: term,
         proposer_node: 3,
-        ..Command {
-            kind: Some(Kind::NoteLeader(NoteLeader {})),
-            ..Command::default()
-        }
+        kind: Some(Kind::NoteLeader(NoteLeader {})),
+        ..Command::default()
     };
     bench.apply_command(&leads(TERM));
     assert_eq!(event_texts(&bench), ["node 3 leads term 1"]);

@@ -38,12 +38,9 @@ fn with_two_servers() -> Bench {
 
 #[test]
 fn servers_are_seeded_only_once() {
-    let mut bench = Bench::new(Mode::Isolated, 3);
-    bench.done(seed(&[fixed(OTHER, 0)]));
-    let names: Vec<_> = bench.registry.servers().map(|it| &it.id).collect();
-    assert_eq!(names, [OTHER]);
+    let mut bench = with_two_servers();
     bench.done(seed(&[fixed("sc://third:1", 0)]));
-    assert_eq!(bench.registry.servers().count(), 1);
+    assert_eq!(bench.registry.servers().count(), 2);
 }
 
 #[test]
@@ -64,6 +61,14 @@ fn a_server_has_its_own_slots_or_the_default() {
     );
     bench.done(start(&[2]));
     assert_eq!(bench.registry.demand(OTHER).taken, 2);
+
+    bench.done(change(OTHER, None, Some(true)));
+    let server = bench.registry.server(OTHER).unwrap();
+    assert_eq!(
+        (server.slots, server.draining),
+        (2, true),
+        "both changes count"
+    );
 }
 
 #[test]

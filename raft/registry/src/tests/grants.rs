@@ -64,11 +64,10 @@ fn a_statement_records_the_external_groups_of_its_sender() {
             external: Some(ExternalGroups::new(GroupSource::Ldap, &[group.to_owned()])),
         });
         let before = bench.registry.settings_changed_at();
-        let operation = format!("op-{}", bench.registry.applied_index());
         let submitted = bench.submitted(Kind::Submit(Submit {
             access: Some(Box::default()),
             sender: sender.map(Box::new),
-            ..submit_to("a", "default", &operation)
+            ..bench.next_submit("a", "default")
         }));
         assert!(
             submitted.statement.unwrap().access.is_some(),

@@ -132,6 +132,7 @@ fn replicas_are_chosen_at_the_start_and_anew_with_a_move() {
     assert_eq!(replicas(&bench, 1), [1, 3]);
     assert_eq!(replicas(&bench, 2), [1, 2]);
     assert_eq!(replicas(&bench, 3), [0_u64; 0], "it waits");
+    bench.rejects(put_replicas(3, 1, &[1]), RejectionCode::IllegalTransition);
     bench.done(ends(1, StatementState::Succeeded));
     bench.done(start(&[3]));
     assert_eq!(replicas(&bench, 3), [1, 3]);
@@ -159,16 +160,12 @@ fn a_session_goes_to_no_node_that_does_not_reach_its_spark() {
     for id in ["a", "b", "c"] {
         bench.open(id, &format!("spark-{id}"));
     }
-    let give = |id: &str, epoch: u64, to_node: u64, cut_off: &[u64]| {
-        let pair = |node: &u64| Unreachable {
-            node_id: *node,
-            server: SERVER.to_owned(),
-        };
+    let give = |id: &str, epoch: u64, to_node: u64, nodes: &[u64]| {
         command::Kind::MoveSession(MoveSession {
             session_id: id.to_owned(),
             epoch,
             to_node,
-            unreachable: cut_off.iter().map(pair).collect(),
+            unreachable: cut_off(nodes, SERVER),
             ..MoveSession::default()
         })
     };

@@ -13,7 +13,7 @@ fn bench() -> Bench {
     bench
 }
 
-fn lock(name: &str, is_exclusive: bool) -> Lock {
+pub(super) fn lock(name: &str, is_exclusive: bool) -> Lock {
     Lock {
         name: name.to_owned(),
         is_exclusive,
@@ -38,7 +38,7 @@ fn change(folders: Vec<String>) -> Lock {
     }
 }
 
-fn sync<const N: usize>(process: &str, sequence: u64, locks: [Lock; N]) -> Kind {
+pub(super) fn sync<const N: usize>(process: &str, sequence: u64, locks: [Lock; N]) -> Kind {
     let owner = Some(LockOwner {
         process: process.to_owned(),
         server: process.to_owned(),

@@ -35,6 +35,14 @@ pub(super) fn moves(n: usize) -> impl Strategy<Value = Vec<Move>> {
     proptest::collection::vec(one, 1..n)
 }
 
+/// The owner and the epoch of the job's session.
+pub(super) fn owner_and_epoch(registry: &Registry, job: JobId) -> (u64, u64) {
+    let session = registry
+        .statement(job)
+        .and_then(|it| registry.session(&sid(&it.session_id)));
+    session.map_or((1, 1), |it| (it.owner_node, it.epoch))
+}
+
 impl Move {
     /// The command of this step, for the state of the registry.
     pub(super) fn command(&self, registry: &Registry, fresh: usize) -> Command {
@@ -210,12 +218,7 @@ impl Move {
 
     fn finish(&self, registry: &Registry) -> Finish {
         let job = self.job(registry);
-        let session = registry
-            .statement(job)
-            .map(|statement| sid(&statement.session_id));
-        let epoch = session
-            .and_then(|id| registry.session(&id))
-            .map_or(1, |session| session.epoch);
+        let (_, epoch) = owner_and_epoch(registry, job);
         let state = match self.luck % 4 {
             0 | 1 => StatementState::Succeeded,
             2 => StatementState::Failed,
@@ -272,16 +275,14 @@ impl Move {
         let since = self
             .record(registry)
             .map_or(0, |session| session.last_activity_ms);
-        Kind::CloseSession(CloseSession {
-            session_id: self.session().to_owned(),
-            reason: "asked".to_owned(),
-            if_idle_since_ms: if self.pick.is_multiple_of(2) {
+        close_if_idle(
+            self.session(),
+            if self.pick.is_multiple_of(2) {
                 since
             } else {
                 0
             },
-            ..CloseSession::default()
-        })
+        )
     }
 
     fn cleanup_done(&self, registry: &Registry) -> Kind {
@@ -290,12 +291,7 @@ impl Move {
             .flat_map(|id| registry.cleanups_of(&sid(id)).map(|cleanup| cleanup.job))
             .collect();
         let job = held.first().copied().unwrap_or(1);
-        let session = registry
-            .statement(JobId(job))
-            .map(|statement| sid(&statement.session_id));
-        let epoch = session
-            .and_then(|id| registry.session(&id))
-            .map_or(1, |session| session.epoch);
+        let (_, epoch) = owner_and_epoch(registry, JobId(job));
         cleanup_done(job, if self.is_right() { epoch } else { 0 })
     }
 

@@ -55,10 +55,7 @@ fn new_sessions_go_to_the_emptiest_node_that_is_up() {
         Some(NodeId(2)),
         "three each, the lowest id"
     );
-    let unreachable = [Unreachable {
-        node_id: 2,
-        server: SERVER.to_owned(),
-    }];
+    let unreachable = cut_off(&[2], SERVER);
     let placed = |server| bench.registry.placement(server, &unreachable);
     assert_eq!(placed(SERVER), Some(NodeId(3)));
     assert_eq!(placed("sc://other"), Some(NodeId(2)));
@@ -70,27 +67,20 @@ fn new_sessions_go_to_the_emptiest_node_that_is_up() {
 #[test]
 fn submits_that_make_their_session_place_it_too() {
     let mut bench = spread(&[1, 2]);
-    let submit = Submit {
-        create_if_missing: Some(Box::new(CreateSession {
-            owner_node: 0,
-            ..create_session("s7", "spark-s7")
-        })),
-        ..submit_to("s7", "default", "op")
+    let submit = |id: &str| {
+        Kind::Submit(Submit {
+            create_if_missing: Some(Box::new(CreateSession {
+                owner_node: 0,
+                ..create_session(id, id)
+            })),
+            ..submit_to(id, "default", id)
+        })
     };
-    bench.done(Kind::Submit(submit.clone()));
+    bench.done(submit("s7"));
     assert_eq!(bench.session("s7").owner_node, 1);
     bench.done(drain(1, true));
     bench.done(drain(2, true));
-    let nowhere = Submit {
-        session_id: "s8".to_owned(),
-        operation_id: "op-8".to_owned(),
-        create_if_missing: Some(Box::new(CreateSession {
-            owner_node: 0,
-            ..create_session("s8", "spark-s8")
-        })),
-        ..submit
-    };
-    bench.rejects(Kind::Submit(nowhere), RejectionCode::NoNode);
+    bench.rejects(submit("s8"), RejectionCode::NoNode);
 }
 
 #[test]
@@ -147,10 +137,6 @@ fn sessions_go_only_where_their_spark_is_reached_if_anywhere() {
     let mut bench = spread(&[1, 2, 3]);
     bench.done(create_anywhere("z-far", "sc://far"));
     assert_eq!(bench.session("z-far").owner_node, 1);
-    let pair = |node_id| Unreachable {
-        node_id,
-        server: SERVER.to_owned(),
-    };
     let down = |node_id: u64, unreachable| {
         Kind::NodeDown(NodeDown {
             node_id,
@@ -158,10 +144,10 @@ fn sessions_go_only_where_their_spark_is_reached_if_anywhere() {
             unreachable,
         })
     };
-    bench.done(down(1, vec![pair(3)]));
+    bench.done(down(1, cut_off(&[3], SERVER)));
     assert_eq!(owners(&bench), [2, 2, 3, 2, 2, 3]);
     assert_eq!(bench.session("z-far").owner_node, 3, "another server");
-    bench.done(down(2, vec![pair(3), pair(9)]));
+    bench.done(down(2, cut_off(&[3, 9], SERVER)));
     assert_eq!(owners(&bench), [3; 6], "nobody reaches it: as if all did");
 }
 
@@ -304,7 +290,7 @@ fn a_removed_node_is_forgotten_and_may_come_again() {
 }
 
 #[test]
-fn what_a_node_says_of_its_own_state_does_not_count() {
+fn the_registry_sets_the_state_and_time_of_each_new_boot() {
     let mut bench = spread(&[1, 2]);
     let reported = NodeRecord {
         state: NodeState::Down.into(),
@@ -313,13 +299,22 @@ fn what_a_node_says_of_its_own_state_does_not_count() {
         ..node(3, "boot-3")
     };
     bench.now = 4_000;
-    bench.done(register_as(reported));
+    assert!(bench.changed(register_as(reported.clone())));
+    bench.now = 5_000;
+    assert!(!bench.changed(register_as(reported)), "the same boot id");
     let known = bench.registry.node(NodeId(3)).unwrap();
     assert_eq!(known.state(), NodeState::Up);
     assert_eq!(
         (known.registered_at_ms, known.state_since_ms),
         (4_000, 4_000)
     );
+
+    assert!(bench.changed(register(3, "boot-3b")));
+    assert_eq!(
+        bench.registry.node(NodeId(3)).unwrap().registered_at_ms,
+        5_000
+    );
+    bench.rejects(register_as(NodeRecord::default()), RejectionCode::Malformed);
 }
 
 fn starts(id: u64, boot: &str) -> Kind {

@@ -36,20 +36,15 @@ fn a_paused_pool_starts_nothing_and_goes_on_to_queue() {
     bench.done(Kind::Submit(submit_to("a", "narrow", "op-3")));
     assert_eq!(bench.state(3), StatementState::Running);
 
+    bench.run("op-4");
+    assert_eq!(bench.registry.pool_load("default").queued, 2);
+    bench.done(cancel(4));
+    assert_eq!(bench.state(4), StatementState::Cancelled);
+
     assert!(bench.changed(pause("default", false)));
     assert_eq!(bench.eligible("default"), 1);
     assert_eq!(bench.jobs(start(&[2])), [2]);
     bench.rejects(pause("nowhere", true), RejectionCode::UnknownPool);
-}
-
-#[test]
-fn what_a_paused_pool_queues_counts_and_can_be_cancelled() {
-    let mut bench = Bench::with_open_session(3);
-    bench.done(pause("narrow", true));
-    bench.done(Kind::Submit(submit_to("a", "narrow", "op-1")));
-    assert_eq!(bench.registry.pool_load("narrow").queued, 1);
-    bench.done(cancel(1));
-    assert_eq!(bench.state(1), StatementState::Cancelled);
 }
 
 #[test]

@@ -18,9 +18,7 @@ fn bench() -> Bench {
 impl Bench {
     /// Submits a statement to the pool `narrow`, and returns its state.
     fn in_narrow(&mut self, session: &str) -> StatementState {
-        let operation = format!("op-{}", self.registry.applied_index());
-        self.accept(submit_to(session, "narrow", &operation))
-            .state()
+        self.accept(self.next_submit(session, "narrow")).state()
     }
 
     /// How many statements of `narrow` the arbiters of [`SERVER`] and [`OTHER`] may start.

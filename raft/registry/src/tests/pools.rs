@@ -1,11 +1,10 @@
-//! Pools, settings, nodes, and the clock.
+//! Pools, settings, and the clock.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
-use libra_proto::types::{Change, NodeId};
+use libra_proto::types::Change;
 
 use super::bench::*;
-use super::nodes_bench::{node, register_as};
 
 #[test]
 fn seeding_leaves_what_is_there() {
@@ -118,28 +117,6 @@ fn another_mode_closes_the_sessions_of_the_one_before() {
 }
 
 #[test]
-fn only_a_new_boot_id_renews_a_registration() {
-    let mut bench = Bench {
-        now: 5,
-        ..Bench::default()
-    };
-    let node = |boot: &str| {
-        register_as(NodeRecord {
-            registered_at_ms: 77,
-            ..node(2, boot)
-        })
-    };
-    assert!(bench.changed(node("boot-1")));
-    bench.now = 9;
-    assert!(!bench.changed(node("boot-1")));
-    assert_eq!(bench.registry.node(NodeId(2)).unwrap().registered_at_ms, 5);
-    assert!(bench.changed(node("boot-2")));
-    assert_eq!(bench.registry.node(NodeId(2)).unwrap().registered_at_ms, 9);
-    let nobody = register_as(NodeRecord::default());
-    bench.rejects(nobody, RejectionCode::Malformed);
-}
-
-#[test]
 fn the_clock_never_goes_back_and_old_entries_change_nothing() {
     let mut bench = Bench::with_open_session(1);
     bench.now = 500;
@@ -170,12 +147,6 @@ fn the_clock_never_goes_back_and_old_entries_change_nothing() {
     assert_eq!(bench.registry.applied_index(), index + 3);
     bench.registry.advance(index, 2);
     assert_eq!(bench.registry.applied_index(), index + 3);
-    let empty = Command::default();
-    let applied = bench
-        .registry
-        .apply(index + 4, 2, &empty, &mut bench.changes);
-    let Some(applied::Result::Rejected(refusal)) = applied.result else {
-        panic!("not refused")
-    };
+    let refusal = bench.refused_command(&Command::default());
     assert_eq!(refusal.code(), RejectionCode::Malformed);
 }

@@ -301,6 +301,14 @@ impl Run {
         }
     }
 
+    pub(super) fn play(&mut self, steps: &[Move]) -> Vec<Command> {
+        steps
+            .iter()
+            .enumerate()
+            .map(|(n, step)| self.step(step, n))
+            .collect()
+    }
+
     pub(super) fn step(&mut self, step: &Move, fresh: usize) -> Command {
         let registry = &mut self.bench.registry;
         let before = registry.records.clone();
@@ -335,17 +343,14 @@ proptest! {
 
     #[test]
     fn any_sequence_keeps_the_invariants(steps in moves(250)) {
-        let mut run = Run::new();
-        for (n, step) in steps.iter().enumerate() {
-            run.step(step, n);
-        }
+        Run::new().play(&steps);
     }
 
     #[test]
     fn equal_logs_give_equal_state_also_through_a_snapshot(steps in moves(120), cut in 0..120_usize) {
         let mut run = Run::new();
         let start = run.bench.registry.clone();
-        let log: Vec<Command> = steps.iter().enumerate().map(|(n, step)| run.step(step, n)).collect();
+        let log = run.play(&steps);
         let mut other = start.clone();
         let mut changes = Vec::new();
         for (n, (command, answer)) in log.iter().zip(&run.answers).enumerate() {
@@ -371,7 +376,7 @@ proptest! {
     ) {
         let mut run = Run::new();
         let mut other = run.bench.registry.clone();
-        let log: Vec<_> = steps.iter().enumerate().map(|(n, step)| Arc::new(run.step(step, n))).collect();
+        let log: Vec<_> = run.play(&steps).into_iter().map(Arc::new).collect();
         let (mut changes, mut events) = (Vec::new(), Vec::new());
         let (mut answers, mut left) = (Vec::new(), &log[..]);
         for size in sizes {

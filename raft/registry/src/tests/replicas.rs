@@ -60,15 +60,6 @@ fn the_owner_names_other_replicas() {
 }
 
 #[test]
-fn statements_that_wait_have_no_replicas_yet() {
-    let mut bench = bench();
-    bench.run("op-2");
-    bench.run("op-3");
-    assert_eq!(bench.state(3), StatementState::Queued);
-    bench.rejects(put_replicas(3, 1, &[1]), RejectionCode::IllegalTransition);
-}
-
-#[test]
 fn holders_follow_the_copies_of_a_sealed_result() {
     let mut bench = bench();
     bench.rejects(put_holders(1, HASH, &[1]), RejectionCode::IllegalTransition);

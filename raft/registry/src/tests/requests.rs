@@ -52,12 +52,7 @@ fn an_id_has_sixteen_bytes_or_none() {
             request_id: vec![7; length],
             ..bench.command(put_pool(pool("p", 1)))
         };
-        match bench.apply_command(&odd) {
-            applied::Result::Rejected(refusal) => {
-                assert_eq!(refusal.code(), RejectionCode::Malformed);
-            }
-            other => panic!("not refused: {other:?}"),
-        }
+        assert_eq!(bench.refused_command(&odd).code(), RejectionCode::Malformed);
     }
 }
 
@@ -72,13 +67,11 @@ fn a_command_of_the_leader_counts_in_its_own_term_only() {
     bench.now += 10;
     for term in [TERM + 1, TERM + 9, u64::MAX] {
         let late = of_term(&bench, term, 3, cancel(1));
-        match bench.apply_command(&late) {
-            applied::Result::Rejected(refusal) => {
-                assert_eq!(refusal.code(), RejectionCode::StaleTerm);
-                assert_eq!(refusal.limit, TERM);
-            }
-            other => panic!("not refused: {other:?}"),
-        }
+        let refusal = bench.refused_command(&late);
+        assert_eq!(
+            (refusal.code(), refusal.limit),
+            (RejectionCode::StaleTerm, TERM)
+        );
         assert_eq!(bench.registry.clock_ms(), bench.now);
     }
     assert_eq!(bench.statement(1).cancel_requested_at_ms, 0);
@@ -90,10 +83,7 @@ fn a_command_of_the_leader_counts_in_its_own_term_only() {
     assert_ne!(bench.statement(1).cancel_requested_at_ms, 0);
     // A known request with another term is refused too.
     let stale = of_term(&bench, TERM + 1, 3, cancel(1));
-    assert!(matches!(
-        bench.apply_command(&stale),
-        applied::Result::Rejected(_)
-    ));
+    bench.refused_command(&stale);
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Slots that are kept free for a pool.
 
 use libra_proto::registry::StatementState::{Queued, Running, Succeeded};
-use libra_proto::registry::command::Kind;
 use libra_proto::registry::*;
 
 use super::bench::*;
 use super::fixed_servers::seed;
+use super::locks::{lock, sync};
 
 /// A server whose pool `quick` has one reserved slot. `default` has a far higher weight.
 fn bench_of_one_session(slots: u32) -> Bench {
@@ -31,10 +31,7 @@ fn bench(slots: u32) -> Bench {
 }
 
 fn submit_all<const N: usize>(bench: &mut Bench, pools: [&str; N]) -> [StatementState; N] {
-    pools.map(|pool| {
-        let operation = format!("op-{}", bench.registry.applied_index());
-        bench.accept(submit_to("a", pool, &operation)).state()
-    })
+    pools.map(|pool| bench.accept(bench.next_submit("a", pool)).state())
 }
 
 #[test]
@@ -57,18 +54,9 @@ fn a_statement_that_is_long_or_cancelled_or_locked_out_is_not_the_reserve() {
         let locks = [(1, String::new()), (2, own)].map(|(id, operation)| Lock {
             id,
             operation,
-            name: "t".to_owned(),
-            is_exclusive: true,
-            ..Lock::default()
+            ..lock("t", true)
         });
-        let owner = Some(LockOwner {
-            process: "p".to_owned(),
-            server: SERVER.to_owned(),
-            sequence: 1,
-            locks: locks.into(),
-            ..LockOwner::default()
-        });
-        bench.done(Kind::SyncLocks(SyncLocks { owner }));
+        bench.done(sync(SERVER, 1, locks));
     };
     let next_after = |change: fn(&mut Bench)| {
         let mut bench = bench(3);

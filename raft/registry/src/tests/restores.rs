@@ -72,10 +72,6 @@ fn old() -> Bench {
     bench
 }
 
-fn records(bench: &Bench) -> Vec<SnapshotRecord> {
-    bench.registry.snapshot().collect()
-}
-
 /// Restores the records, in parts of three.
 pub(super) fn restore(
     bench: &mut Bench,
@@ -108,7 +104,7 @@ fn small_results_come_along() {
     };
     old.done(Kind::Finish(inline));
     let mut new = fresh(Mode::Isolated);
-    let restored = restore(&mut new, &records(&old), end(0));
+    let restored = restore(&mut new, &old.records(), end(0));
     assert_eq!((restored.results_lost, restored.outcomes_unknown), (1, 2));
     let kept = |bench: &Bench| bench.statement(2).result.clone();
     assert_eq!(kept(&new), kept(&old));
@@ -118,7 +114,7 @@ fn small_results_come_along() {
 fn sessions_live_again_and_what_had_no_end_gets_one() {
     let old = old();
     let mut new = fresh(Mode::Isolated);
-    let restored = restore(&mut new, &records(&old), end(0));
+    let restored = restore(&mut new, &old.records(), end(0));
     assert_eq!(
         restored,
         Restored {
@@ -187,13 +183,10 @@ fn sessions_of_a_server_that_is_not_there_go_to_another() {
     let mut new = fresh(Mode::Isolated);
     let elsewhere = RestoreEnd {
         servers: vec!["sc://new:1".to_owned()],
-        unreachable: vec![Unreachable {
-            node_id: 1,
-            server: "sc://new:1".to_owned(),
-        }],
+        unreachable: cut_off(&[1], "sc://new:1"),
         ..end(0)
     };
-    restore(&mut new, &records(&old), elsewhere);
+    restore(&mut new, &old.records(), elsewhere);
     for id in ["a", "starting"] {
         assert_eq!(new.session(id).server, "sc://new:1");
         assert_eq!(new.session(id).owner_node, 8, "the one that reaches it");
@@ -210,7 +203,7 @@ fn sessions_of_a_server_that_is_not_there_go_to_another() {
         servers: Vec::new(),
         ..end(0)
     };
-    restore(&mut same, &records(&old), all_stay);
+    restore(&mut same, &old.records(), all_stay);
     assert_eq!(same.session("a").server, SERVER);
 }
 
@@ -220,15 +213,11 @@ fn the_shared_session_of_a_fresh_cluster_gives_way() {
     old.register(&[1]);
     old.open("default", "spark-old");
     for n in 0..5 {
-        old.done(Kind::Submit(submit_to(
-            "default",
-            "default",
-            &format!("op-{n}"),
-        )));
+        old.done(submit("default", &format!("op-{n}")));
     }
     let mut new = fresh(Mode::Shared);
     new.open("default", "spark-new");
-    restore(&mut new, &records(&old), end(0));
+    restore(&mut new, &old.records(), end(0));
     let session = new.session("default");
     assert_eq!(
         (session.state(), session.epoch),
@@ -237,7 +226,7 @@ fn the_shared_session_of_a_fresh_cluster_gives_way() {
     assert_eq!(session.total_statements, 5);
 
     // The shared session is closed if the backup has the other mode.
-    let isolated = records(&self::old());
+    let isolated = self::old().records();
     let mut new = fresh(Mode::Shared);
     new.done(create("default", "spark-new"));
     restore(&mut new, &isolated, end(0));
@@ -249,7 +238,7 @@ fn the_shared_session_of_a_fresh_cluster_gives_way() {
 fn only_a_fresh_registry_takes_a_backup_and_says_so_at_the_end_too() {
     let mut bench = fresh(Mode::Isolated);
     bench.done(begin(ID, 1));
-    bench.done(part(ID, 0, &records(&old())));
+    bench.done(part(ID, 0, &old().records()));
     bench.open("mine", "spark-m");
     let refusal = bench.refused(Kind::RestoreEnd(end(1)));
     assert_eq!(
@@ -264,7 +253,7 @@ fn only_a_fresh_registry_takes_a_backup_and_says_so_at_the_end_too() {
         bench.changed(begin(ID, 1)),
         "the shared session alone is fresh"
     );
-    bench.done(Kind::Submit(submit_to("default", "default", "op-1")));
+    bench.done(submit("default", "op-1"));
     let refusal = bench.refused(begin("restore-2", 1));
     assert_eq!(
         (refusal.code(), refusal.subject.as_str()),
@@ -274,7 +263,7 @@ fn only_a_fresh_registry_takes_a_backup_and_says_so_at_the_end_too() {
 
 #[test]
 fn parts_come_in_order_and_may_come_again() {
-    let all = records(&old());
+    let all = old().records();
     let mut bench = fresh(Mode::Isolated);
     bench.rejects(part(ID, 0, &all), RejectionCode::RestoreSuperseded);
     bench.rejects(begin("", 1), RejectionCode::Malformed);
@@ -307,7 +296,7 @@ fn parts_come_in_order_and_may_come_again() {
 
 #[test]
 fn records_that_are_no_registry_change_nothing() {
-    let all = records(&old());
+    let all = old().records();
     let without_header = &all[1..];
     let no_sessions: Vec<_> = all
         .iter()
@@ -326,7 +315,7 @@ fn records_that_are_no_registry_change_nothing() {
 
 #[test]
 fn a_restore_under_way_goes_through_a_snapshot() {
-    let all = records(&old());
+    let all = old().records();
     let mut bench = fresh(Mode::Isolated);
     bench.done(begin(ID, 1));
     for (position, records) in [&[][..], &all[..3], &all[3..]].into_iter().enumerate() {
@@ -382,13 +371,9 @@ proptest! {
     #[test]
     fn any_registry_is_restored_whole(steps in moves(150)) {
         let mut run = Run::new();
-        for (n, step) in steps.iter().enumerate() {
-            run.step(step, n);
-        }
+        run.play(&steps);
         let mut new = fresh(Mode::Isolated);
-        let all: Vec<SnapshotRecord> = run.bench.registry.snapshot().collect();
-        restore(&mut new, &all, end(0));
-        new.registry.check_invariants().unwrap();
+        restore(&mut new, &run.bench.records(), end(0));
         check(&run.bench.registry.records, &new.registry.records);
     }
 }

@@ -5,6 +5,7 @@ use libra_proto::registry::*;
 use libra_proto::types::UPLOAD_OBJECT;
 
 use super::bench::*;
+use super::locks::{lock, sync};
 use crate::revive::{Plan, revive};
 
 const PARKED: &str = "group/bi";
@@ -100,11 +101,8 @@ impl Bench {
     fn open_with_state(&mut self, id: &str) {
         let session = self.session(id);
         self.done(Kind::OpenSession(OpenSession {
-            session_id: id.to_owned(),
-            epoch: session.epoch,
-            incarnation: Some(incarnation(&session.spark_session_id)),
             keeps_state: true,
-            ..OpenSession::default()
+            ..open_session(id, session.epoch, &session.spark_session_id)
         }));
     }
 
@@ -123,10 +121,9 @@ impl Bench {
 
     /// Submits a statement to the pool `reports`.
     fn report(&mut self, session: &str, only_reads: bool) -> u64 {
-        let operation = self.registry.applied_index().to_string();
         let submit = Submit {
             only_reads,
-            ..submit_to(session, "reports", &operation)
+            ..self.next_submit(session, "reports")
         };
         self.accept(submit).job
     }
@@ -235,26 +232,9 @@ fn a_server_ends_only_without_sessions_statements_and_locks() {
         needs_cleanup: true,
         ..finish(write, 2, StatementState::Failed)
     }));
-    let locks = |sequence, locks| {
-        let owner = LockOwner {
-            process: "p".to_owned(),
-            server: "bi-1".to_owned(),
-            sequence,
-            locks,
-            ..LockOwner::default()
-        };
-        Kind::SyncLocks(SyncLocks { owner: Some(owner) })
-    };
-    bench.done(locks(
-        1,
-        vec![Lock {
-            id: 1,
-            name: "t".to_owned(),
-            ..Lock::default()
-        }],
-    ));
+    bench.done(sync("bi-1", 1, [lock("t", false)]));
     bench.rejects(end(), RejectionCode::NotIdle);
-    bench.done(locks(2, Vec::new()));
+    bench.done(sync("bi-1", 2, []));
     assert_eq!(bench.registry.slots_taken("bi-1"), 1);
     bench.done(end());
     assert_eq!(
@@ -343,15 +323,7 @@ fn after_three_failed_starts_waiting_statements_get_sparks_reason() {
             ..EndServer::default()
         }));
     }
-    assert!(
-        bench
-            .statement(job)
-            .error
-            .as_ref()
-            .unwrap()
-            .message
-            .ends_with("too little memory")
-    );
+    assert!(bench.error_message(job).ends_with("too little memory"));
     assert!(bench.session("a").is_parked());
     bench.add_ready_server();
     assert_eq!(
@@ -498,11 +470,7 @@ fn an_exclusive_group_refuses_sessions_beyond_max() {
     let create = |id: &str| {
         Kind::CreateSession(CreateSession {
             server_group: "etl".to_owned(),
-            new_server: Some(NewServer {
-                id: id.to_owned(),
-                ..NewServer::default()
-            }),
-            ..in_bi(id, &format!("session/{id}"))
+            ..exclusive_session(id, id)
         })
     };
     bench.done(create("a"));

@@ -1,11 +1,7 @@
 //! Sessions that continue in another Spark session, with the same state.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{
-    ClientSession, ClonedSession, CreateSession, Finish, NoteSessionState, OpenSession,
-    RejectionCode, ResetSession, ServerRecord, SessionObject, SessionState, SessionStateChange,
-    StatementState, Submit,
-};
+use libra_proto::registry::*;
 use libra_proto::types::{EntryState, JobId};
 
 use super::bench::*;
@@ -38,15 +34,12 @@ fn note(change: SessionStateChange) -> Kind {
 
 /// Two slots and two servers. The state of the session `a` is kept.
 fn bench() -> Bench {
-    let mut bench = Bench::new(libra_proto::registry::Mode::Isolated, 2);
+    let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(seed(&[SERVER, OTHER].map(ServerRecord::fixed)));
     bench.done(create("a", "spark-a"));
     bench.done(Kind::OpenSession(OpenSession {
-        session_id: "a".to_owned(),
-        epoch: 1,
-        incarnation: Some(incarnation("spark-a")),
         keeps_state: true,
-        ..OpenSession::default()
+        ..open_session("a", 1, "spark-a")
     }));
     bench
 }
@@ -71,11 +64,9 @@ fn move_to(server: &str) -> ResetSession {
 /// Opens the session after its first move.
 fn open_moved(not_restored: &str) -> Kind {
     Kind::OpenSession(OpenSession {
-        session_id: "a".to_owned(),
-        epoch: 2,
-        incarnation: Some(incarnation("spark-b")),
         keeps_state: true,
         not_restored: not_restored.to_owned(),
+        ..open_session("a", 2, "spark-b")
     })
 }
 
@@ -83,6 +74,10 @@ fn numbers(bench: &Bench) -> Vec<u64> {
     let state = bench.registry.session_state(&"a".parse().unwrap());
     let objects = state.into_iter().flat_map(|state| &state.objects);
     objects.map(|object| object.number).collect()
+}
+
+fn is_too_large(bench: &Bench, id: &str) -> bool {
+    bench.registry.session_state(&sid(id)).unwrap().too_large
 }
 
 #[test]
@@ -120,23 +115,21 @@ fn a_state_that_is_too_large_is_kept_again_once_it_is_smaller() {
     let mut large = change(0, &[], &[1]);
     large.objects[0].value = "x".repeat(5 << 20);
     bench.done(note(large));
-    let is_too_large = |bench: &Bench| {
-        let state = bench.registry.session_state(&"a".parse().unwrap());
-        state.unwrap().too_large
-    };
-    assert!(is_too_large(&bench));
+    assert!(is_too_large(&bench, "a"));
     assert!(numbers(&bench).is_empty());
     bench.done(note(change(0, &[], &[2])));
-    assert!(!is_too_large(&bench));
+    assert!(!is_too_large(&bench, "a"));
     assert_eq!(numbers(&bench), [2]);
 }
 
-fn clone_of(parent: &str, id: &str) -> Kind {
+/// Clones the session `a`.
+fn clone_for(user: &str, id: &str) -> Kind {
     let clone_of = ClonedSession {
-        session_id: parent.to_owned(),
+        session_id: "a".to_owned(),
         ..ClonedSession::default()
     };
     Kind::CreateSession(CreateSession {
+        user: user.to_owned(),
         client: Some(Box::new(ClientSession {
             clone_of: Some(clone_of),
             ..ClientSession::default()
@@ -158,16 +151,14 @@ fn the_states_of_all_sessions_have_a_limit_together() {
     let mut kept = Vec::new();
     for n in 0..65 {
         let id = format!("clone-{n}");
-        bench.done(clone_of("a", &id));
-        let state = bench.registry.session_state(&id.parse().unwrap());
-        kept.push(!state.unwrap().too_large);
+        bench.done(clone_for("alice", &id));
+        kept.push(!is_too_large(&bench, &id));
     }
     assert_eq!(kept.iter().filter(|kept| **kept).count(), 63);
     bench.done(close("clone-0"));
     bench.done(closed("clone-0", 1));
-    bench.done(clone_of("a", "next"));
-    let next = bench.registry.session_state(&"next".parse().unwrap());
-    assert!(!next.unwrap().too_large, "a closed session makes room");
+    bench.done(clone_for("alice", "next"));
+    assert!(!is_too_large(&bench, "next"), "a closed session makes room");
 }
 
 #[test]
@@ -223,8 +214,7 @@ fn after_a_partial_loss_each_user_is_refused_once() {
     bench.done(Kind::ResetSession(move_to(OTHER)));
     bench.done(open_moved("its state was too large to keep"));
     assert_eq!(bench.error_class(2), "LIBRA_SESSION_RESET", "it waited");
-    let state = bench.registry.session_state(&"a".parse().unwrap());
-    assert!(!state.unwrap().too_large, "nothing more can be lost");
+    assert!(!is_too_large(&bench, "a"), "nothing more can be lost");
     bench.done(of("ann", "is told"));
     assert_eq!(bench.error_class(3), "LIBRA_SESSION_RESET");
     bench.done(of("ann", "goes on"));
@@ -233,17 +223,6 @@ fn after_a_partial_loss_each_user_is_refused_once() {
         [bench.state(4), bench.state(5)],
         [StatementState::Running; 2]
     );
-}
-
-#[test]
-fn a_read_runs_again_only_once() {
-    let mut bench = bench();
-    bench.done(query("read"));
-    bench.done(Kind::ResetSession(move_to(OTHER)));
-    bench.done(open_moved(""));
-    assert_eq!(bench.jobs(start(&[1])), [1]);
-    bench.done(reset("a", 2, "spark-b", "spark-c"));
-    assert_eq!(bench.error_class(1), "LIBRA_OUTCOME_UNKNOWN");
 }
 
 #[test]
@@ -326,7 +305,7 @@ fn a_statement_that_was_left_behind_ends_with_its_own_server_only() {
 }
 
 #[test]
-fn reads_run_again_one_at_a_time() {
+fn reads_run_again_once_and_one_at_a_time() {
     let mut bench = bench();
     bench.done(query("first"));
     bench.done(query("second"));
@@ -355,16 +334,8 @@ fn one_user_gets_only_a_share_of_the_room_for_states() {
     bench.done(note(large));
     let mut is_kept = |user: &str, n: u32| {
         let id = format!("{user}-{n}");
-        let Kind::CreateSession(clone) = clone_of("a", &id) else {
-            panic!("no clone");
-        };
-        let user = user.to_owned();
-        bench.done(Kind::CreateSession(CreateSession { user, ..clone }));
-        !bench
-            .registry
-            .session_state(&id.parse().unwrap())
-            .unwrap()
-            .too_large
+        bench.done(clone_for(user, &id));
+        !is_too_large(&bench, &id)
     };
     assert_eq!((0..10).filter(|n| is_kept("greedy", *n)).count(), 6);
     assert!(is_kept("modest", 0));

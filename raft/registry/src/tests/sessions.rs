@@ -5,7 +5,6 @@ use libra_proto::registry::*;
 use libra_proto::types::{Change, NodeId};
 
 use super::bench::*;
-use crate::indexes::Target;
 use crate::session_key;
 
 #[test]
@@ -19,7 +18,7 @@ fn shared_mode_has_the_one_session() {
 }
 
 #[test]
-fn creating_counts_checks_and_repeats() {
+fn creating_a_session_is_idempotent_validated_and_limited() {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(create("a", "spark-a"));
     assert_eq!(bench.changes, [Change::Session(sid("a"))]);
@@ -57,23 +56,13 @@ fn creating_counts_checks_and_repeats() {
             .collect::<Vec<_>>(),
         ["c", "d"]
     );
-}
 
-#[test]
-fn a_closing_session_leaves_its_place_to_another() {
-    let mut bench = Bench::with_open_session(1);
-    bench.done(create("b", "spark-b"));
-    bench.done(create("c", "spark-c"));
+    // A closing session does not count either.
+    bench.done(open("a", 1, "spark-a"));
     bench.done(close("a"));
-    assert_eq!(
-        bench.registry.session(&sid("a")).unwrap().state(),
-        SessionState::Closing
-    );
-    assert_eq!(bench.registry.live_session_count(), 2);
-    bench.done(create("d", "spark-d"));
-    let live: Vec<_> = bench.registry.live_sessions().collect();
-    assert_eq!(live.len(), 3);
-    bench.rejects(create("e", "spark-e"), RejectionCode::TooManySessions);
+    bench.done(create("e", "spark-e"));
+    assert_eq!(bench.registry.live_sessions().count(), 3);
+    bench.rejects(create("f", "spark-f"), RejectionCode::TooManySessions);
 }
 
 #[test]
@@ -93,11 +82,6 @@ fn an_idempotency_key_makes_one_session() {
     bench.rejects(
         keyed("s-1", "spark-1", &[9]),
         RejectionCode::IdempotencyMismatch,
-    );
-    let keys = &bench.registry.index.idempotency;
-    assert_eq!(
-        keys.get("/sessions\nk1"),
-        Some(&Target::Session("s-1".to_owned()))
     );
 }
 
@@ -151,13 +135,11 @@ fn opening_needs_the_epoch_and_the_spark_session_of_the_record() {
     bench.now += 1;
     assert!(!bench.changed(open("a", 1, "spark-a")), "the same again");
     let other = OpenSession {
-        session_id: "a".to_owned(),
-        epoch: 1,
         incarnation: Some(Incarnation {
             server_side_session_id: "another".to_owned(),
             ..incarnation("spark-a")
         }),
-        ..OpenSession::default()
+        ..open_session("a", 1, "spark-a")
     };
     bench.rejects(Kind::OpenSession(other), RejectionCode::IllegalTransition);
 }
@@ -168,10 +150,8 @@ fn the_web_ui_of_a_spark_that_was_starting_is_learnt_later() {
     bench.done(create("a", "spark-a"));
     let opened = |incarnation| {
         Kind::OpenSession(OpenSession {
-            session_id: "a".to_owned(),
-            epoch: 1,
             incarnation: Some(incarnation),
-            ..OpenSession::default()
+            ..open_session("a", 1, "spark-a")
         })
     };
     let silent = Incarnation {

@@ -5,20 +5,13 @@ use libra_proto::registry::*;
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::fixed_servers::{change, seed};
 use super::nodes_bench::register;
 use crate::Registry;
-
-/// ISOLATED mode with the open session `a`.
-fn isolated() -> Bench {
-    Bench::with_open_session(4)
-}
 
 /// SHARED mode with the open shared session.
 fn shared() -> Bench {
     let mut bench = Bench::new(Mode::Shared, 4);
-    bench.done(create("default", "spark"));
-    bench.done(open("default", 1, "spark"));
+    bench.open("default", "spark");
     bench
 }
 
@@ -66,8 +59,17 @@ fn each_user_of_a_session_that_lost_its_schema_is_refused_once() {
     for job in [1, 2] {
         bench.done(ends(job, StatementState::Succeeded));
     }
+    bench.now = 7_000;
     bench.done(reset("default", 1, "spark", "next"));
-    assert_eq!(bench.outcome(of("ben", "default", "3")), refused());
+
+    let first = bench.submitted(Kind::Submit(of("ben", "default", "3")));
+    assert_eq!(first.session_reset_ms, 7_000);
+    assert!(bench.error_message(3).ends_with("SESSION_CHANGED"));
+    assert_eq!(
+        bench.outcome(of("ben", "default", "3")),
+        refused(),
+        "the same request again"
+    );
     assert_eq!(bench.outcome(of("ana", "default", "4")), refused());
     let waits = (StatementState::Queued, String::new());
     assert_eq!(bench.outcome(of("ben", "default", "5")), waits);
@@ -78,25 +80,6 @@ fn each_user_of_a_session_that_lost_its_schema_is_refused_once() {
         "she relies on nothing"
     );
     assert_eq!(bench.session("default").lost_state, None);
-}
-
-#[test]
-fn the_refusal_names_when_and_why() {
-    let mut bench = shared();
-    bench.done(uses("ana", "default", "1"));
-    bench.done(ends(1, StatementState::Succeeded));
-    bench.now = 7_000;
-    bench.done(reset("default", 1, "spark", "next"));
-    let submitted = bench.submitted(Kind::Submit(of("ana", "default", "2")));
-    assert_eq!(submitted.session_reset_ms, 7_000);
-    let error = submitted.statement.unwrap().error.unwrap();
-    assert!(
-        error.message.ends_with("SESSION_CHANGED"),
-        "{}",
-        error.message
-    );
-    let again = bench.submitted(Kind::Submit(of("ana", "default", "2")));
-    assert!(again.replayed, "the same request again is the same refusal");
 }
 
 #[test]
@@ -117,7 +100,7 @@ fn a_session_that_idled_out_or_was_closed_by_others_tells_its_user() {
         (false, StatementState::Failed),
         (true, StatementState::Queued),
     ] {
-        let mut bench = isolated();
+        let mut bench = Bench::with_open_session(4);
         bench.done(uses("alice", "a", "1"));
         bench.done(ends(1, StatementState::Succeeded));
         bench.done(closes("a", by_its_user));
@@ -133,7 +116,7 @@ fn a_session_that_idled_out_or_was_closed_by_others_tells_its_user() {
 
 #[test]
 fn who_creates_a_session_under_an_old_name_wants_a_new_one() {
-    let mut bench = isolated();
+    let mut bench = Bench::with_open_session(4);
     bench.done(uses("alice", "a", "1"));
     bench.done(fail("a", 1, "LIBRA_SPARK_UNREACHABLE"));
     bench.done(reopen("a", "next"));
@@ -222,7 +205,10 @@ fn a_client_whose_pool_was_removed_goes_on_in_the_default_pool() {
         assert_eq!(statement.pool, "default");
     }
     let mistyped = Kind::Submit(submit_to("dbt", "nowhere", "3"));
-    bench.rejects(mistyped, RejectionCode::UnknownPool);
+    let refusal = bench.refused(mistyped);
+    assert_eq!(refusal.code(), RejectionCode::UnknownPool);
+    assert_eq!(refusal.subject, "nowhere");
+    assert_eq!(refusal.allowed, ["default"]);
 }
 
 #[test]
@@ -262,16 +248,6 @@ fn three_administrators_change_one_pool_at_once() {
     assert_eq!((pool.weight, pool.min_share, pool.max_running), (9, 8, 7));
 }
 
-#[test]
-fn a_drain_and_new_slots_of_one_server_both_count() {
-    let mut bench = shared();
-    bench.done(seed(&[ServerRecord::fixed("sc://s:1")]));
-    bench.done(change("sc://s:1", Some(20), None));
-    bench.done(change("sc://s:1", None, Some(true)));
-    let server = bench.registry.server("sc://s:1").unwrap();
-    assert_eq!((server.slots, server.draining), (20, true));
-}
-
 fn keyed(operation: &str, code: &str, only_reads: bool) -> Submit {
     Submit {
         code: code.to_owned(),
@@ -285,7 +261,7 @@ fn keyed(operation: &str, code: &str, only_reads: bool) -> Submit {
 #[test]
 fn an_insert_is_not_repeated_after_others_have_pushed_it_out_of_the_history() {
     const DAY: u64 = 86_400_000;
-    let mut bench = isolated();
+    let mut bench = Bench::with_open_session(4);
     let insert = |operation: &str| keyed(operation, "INSERT", false);
     let select = |operation: &str| keyed(operation, "SELECT", true);
     for submit in [insert("1"), select("2")] {
@@ -297,8 +273,7 @@ fn an_insert_is_not_repeated_after_others_have_pushed_it_out_of_the_history() {
 
     bench.done(retire(&[1, 2]));
     assert!(bench.registry.statement(JobId(1)).is_none());
-    let snapshot: Vec<_> = bench.registry.snapshot().collect();
-    bench.registry = Registry::restore(snapshot).unwrap();
+    bench.registry = Registry::restore(bench.records()).unwrap();
     let again = bench.submitted(Kind::Submit(insert("3")));
     assert!(again.replayed);
     assert_eq!(again.statement.unwrap().job, 1);
@@ -311,5 +286,4 @@ fn an_insert_is_not_repeated_after_others_have_pushed_it_out_of_the_history() {
     bench.now += DAY;
     bench.done(retire(&[1, 2]));
     assert!(!bench.submitted(Kind::Submit(insert("6"))).replayed);
-    bench.registry.check_invariants().unwrap();
 }

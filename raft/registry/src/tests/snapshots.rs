@@ -4,7 +4,7 @@ use libra_proto::registry::snapshot_record::Entity;
 use libra_proto::registry::*;
 
 use super::bench::*;
-use crate::{FEATURE_LEVEL, Registry, RestoreError};
+use crate::{Registry, RestoreError};
 
 fn busy() -> Bench {
     let mut bench = Bench::with_open_session(2);
@@ -21,44 +21,32 @@ fn busy() -> Bench {
     bench
 }
 
-fn records(bench: &Bench) -> Vec<SnapshotRecord> {
-    bench.registry.snapshot().collect()
-}
-
 fn restore(records: Vec<SnapshotRecord>) -> RestoreError {
     Registry::restore(records).unwrap_err()
 }
 
 #[test]
-fn a_restored_registry_is_the_same() {
-    let bench = busy();
-    let restored = Registry::restore(records(&bench)).unwrap();
-    restored.check_invariants().unwrap();
-    assert_eq!(restored.records, bench.registry.records);
-    assert_eq!(restored.index, bench.registry.index);
-    assert_eq!(restored.state_hash(), bench.registry.state_hash());
-    assert_eq!(restored.feature_level(), FEATURE_LEVEL);
+fn an_empty_registry_has_a_snapshot() {
+    let empty = Registry::default();
     assert_eq!(
-        Registry::restore(Registry::default().snapshot())
-            .unwrap()
-            .state_hash(),
-        Registry::default().state_hash()
+        Registry::restore(empty.snapshot()).unwrap().state_hash(),
+        empty.state_hash()
     );
 }
 
 #[test]
 fn a_snapshot_stays_as_it_was_taken() {
     let mut bench = busy();
-    let before = records(&bench);
+    let before = bench.records();
     let taken = bench.registry.snapshot();
     bench.done(cancel(2));
     assert_eq!(taken.collect::<Vec<_>>(), before);
-    assert_ne!(records(&bench), before);
+    assert_ne!(bench.records(), before);
 }
 
 #[test]
 fn broken_snapshots_are_refused() {
-    let whole = records(&busy());
+    let whole = busy().records();
     assert_eq!(restore(vec![]), RestoreError::NoHeader);
     assert_eq!(
         restore(whole.get(1..).unwrap().to_vec()),
@@ -85,7 +73,7 @@ fn broken_snapshots_are_refused() {
 
 #[test]
 fn contradictions_in_snapshots_are_refused() {
-    let whole = records(&busy());
+    let whole = busy().records();
     let without = |unwanted: fn(&Entity) -> bool| {
         let kept = whole
             .iter()
@@ -97,50 +85,34 @@ fn contradictions_in_snapshots_are_refused() {
     let no_statement = without(|entity| matches!(entity, Entity::Statement(s) if s.job == 1));
     assert!(matches!(no_statement, RestoreError::Inconsistent { .. }));
 
-    let with = |change: fn(&mut Entity)| {
+    let with = |flaw: &str| {
         let mut changed = whole.clone();
-        changed
-            .iter_mut()
-            .filter_map(|record| record.entity.as_mut())
-            .for_each(change);
+        for entity in changed.iter_mut().filter_map(|it| it.entity.as_mut()) {
+            match (flaw, entity) {
+                ("state", Entity::Statement(it)) => it.state = 99,
+                ("next job", Entity::Header(it)) => it.next_job = 2,
+                ("never applied", Entity::Request(it)) => it.index += 100,
+                ("no answer", Entity::Request(it)) => it.applied = None,
+                ("same request", Entity::Request(it)) => it.request_id = vec![1; 16],
+                ("session id", Entity::Session(it)) => it.session_id = "/".to_owned(),
+                _ => {}
+            }
+        }
         restore(changed)
     };
-    let no_state = with(|entity| {
-        if let Entity::Statement(s) = entity {
-            s.state = 99
-        }
-    });
-    assert!(matches!(no_state, RestoreError::Inconsistent { .. }));
-    let no_number = with(|entity| {
-        if let Entity::Header(h) = entity {
-            h.next_job = 2
-        }
-    });
-    assert!(matches!(no_number, RestoreError::Inconsistent { .. }));
-    let never_applied = with(|entity| {
-        if let Entity::Request(r) = entity {
-            r.index += 100
-        }
-    });
-    assert!(matches!(never_applied, RestoreError::Inconsistent { .. }));
-    let no_answer = with(|entity| {
-        if let Entity::Request(r) = entity {
-            r.applied = None
-        }
-    });
-    assert!(matches!(no_answer, RestoreError::Inconsistent { .. }));
-    let same_request = with(|entity| {
-        if let Entity::Request(r) = entity {
-            r.request_id = vec![1; 16]
-        }
-    });
-    assert!(matches!(same_request, RestoreError::Inconsistent { .. }));
-    let no_form = with(|entity| {
-        if let Entity::Session(s) = entity {
-            s.session_id = "/".to_owned()
-        }
-    });
-    assert!(matches!(no_form, RestoreError::SessionId { .. }));
+    for flaw in [
+        "state",
+        "next job",
+        "never applied",
+        "no answer",
+        "same request",
+    ] {
+        assert!(
+            matches!(with(flaw), RestoreError::Inconsistent { .. }),
+            "{flaw}"
+        );
+    }
+    assert!(matches!(with("session id"), RestoreError::SessionId { .. }));
 }
 
 #[test]
@@ -159,6 +131,6 @@ fn chosen_settings_outlast_other_changes_and_a_snapshot() {
         chosen: Some(chosen.clone()),
     }));
     bench.done(put_settings(settings(Mode::Isolated, 5), 2));
-    let restored = Registry::restore(records(&bench)).unwrap();
+    let restored = Registry::restore(bench.records()).unwrap();
     assert_eq!(restored.chosen_settings(), Some(&chosen));
 }

@@ -27,20 +27,9 @@ fn reads(job: u64, bytes: u64) -> Kind {
     })
 }
 
-/// ISOLATED mode with one slot and the open session `a`.
-fn bench() -> Bench {
-    Bench::with_open_session(1)
-}
-
-impl Bench {
-    fn error_message(&self, job: u64) -> &str {
-        &self.statement(job).error.as_ref().unwrap().message
-    }
-}
-
 #[test]
 fn a_statement_is_stopped_when_it_has_run_too_long() {
-    let mut bench = bench();
+    let mut bench = Bench::with_open_session(1);
     bench.done(limited(60, 0));
     bench.run_many(2);
     let started_at = bench.statement(1).started_at_ms;
@@ -70,7 +59,7 @@ fn a_statement_is_stopped_when_it_has_run_too_long() {
 
 #[test]
 fn a_statement_is_stopped_when_it_has_read_too_much() {
-    let mut bench = bench();
+    let mut bench = Bench::with_open_session(1);
     bench.run("op-1");
     assert!(bench.registry.limited_readers().is_empty());
     assert_eq!(bench.jobs(reads(1, u64::MAX)), [0; 0], "no limit");
@@ -91,7 +80,7 @@ fn a_statement_is_stopped_when_it_has_read_too_much() {
 
 #[test]
 fn streaming_queries_have_no_such_limits() {
-    let mut bench = bench();
+    let mut bench = Bench::with_open_session(1);
     bench.done(limited(1, 1));
     let stream = Submit {
         forwarded: Some(Box::new(Forwarded {

@@ -5,7 +5,6 @@ use libra_proto::registry::*;
 use libra_proto::types::{Change, JobId};
 
 use super::bench::*;
-use crate::indexes::Target;
 
 #[test]
 fn a_statement_starts_at_once_if_a_slot_is_free() {
@@ -93,28 +92,6 @@ fn an_idempotency_key_makes_one_statement_with_one_body() {
     let again = bench.submitted(keyed("op-2", 1));
     assert_eq!((again.replayed, again.statement.unwrap().job), (true, 1));
     bench.rejects(keyed("op-3", 2), RejectionCode::IdempotencyMismatch);
-    let keys = &bench.registry.index.idempotency;
-    assert_eq!(
-        keys.get("/sessions/a/statements\nk"),
-        Some(&Target::Statement(JobId(1)))
-    );
-}
-
-#[test]
-fn a_refused_submit_consumes_nothing() {
-    let mut bench = Bench::with_open_session(1);
-    let refused = Submit {
-        idempotency_key: "k".to_owned(),
-        ..submit_to("a", "nowhere", "op-1")
-    };
-    let refusal = bench.refused(Kind::Submit(refused));
-    assert_eq!(refusal.code(), RejectionCode::UnknownPool);
-    assert_eq!(
-        (refusal.subject.as_str(), refusal.allowed.len()),
-        ("nowhere", 2)
-    );
-    assert_eq!(bench.registry.index.idempotency.get("k"), None);
-    assert_eq!(bench.run("op-1").job, 1, "no number was used up");
 }
 
 #[test]

@@ -92,36 +92,22 @@ fn the_first_token_of_an_administrator_is_the_first_for_ever() {
     );
 }
 
+/// Each login creates a token, so those are forgotten sooner.
 #[test]
-fn tokens_that_ended_long_ago_are_forgotten() {
-    let mut bench = bench();
-    bench.done(put(token("a", "", bench.now + DAY_MS), false));
-    bench.now += 90 * DAY_MS;
-    bench.done(put(token("b", "", 0), false));
-    assert!(bench.registry.token("a").is_some());
-    bench.now += 2 * DAY_MS;
-    bench.done(put(token("c", "", 0), false));
-    assert!(bench.registry.token("a").is_none());
-    assert!(bench.registry.token("b").is_some());
-}
-
-/// Each login creates one.
-#[test]
-fn tokens_of_logins_are_forgotten_after_a_day() {
-    let mut bench = bench();
-    let login = |id: &str, expires_at_ms| {
-        let token = TokenRecord {
-            is_login: true,
-            ..token(id, "", expires_at_ms)
+fn expired_tokens_are_forgotten_after_90_days_and_logins_after_one() {
+    for (is_login, days, is_kept) in [(false, 90, true), (false, 92, false), (true, 3, false)] {
+        let mut bench = bench();
+        let expiring = TokenRecord {
+            is_login,
+            ..token("a", "", bench.now + DAY_MS)
         };
-        put(token, false)
-    };
-    bench.done(login("a", bench.now + DAY_MS));
-    bench.done(put(token("b", "", bench.now + DAY_MS), false));
-    bench.now += 3 * DAY_MS;
-    bench.done(put(token("c", "", 0), false));
-    assert!(bench.registry.token("a").is_none());
-    assert!(bench.registry.token("b").is_some());
+        bench.done(put(expiring, false));
+        bench.done(put(token("b", "", 0), false));
+        bench.now += days * DAY_MS;
+        bench.done(put(token("c", "", 0), false));
+        assert_eq!(bench.registry.token("a").is_some(), is_kept, "{days}");
+        assert!(bench.registry.token("b").is_some());
+    }
 }
 
 /// Another user may have created the session between the check and the commit.

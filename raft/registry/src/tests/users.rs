@@ -82,8 +82,7 @@ fn a_restore_merges_users_and_groups() {
     source.done(disable("alice", true));
     let mut bench = Bench::new(Mode::Isolated, 1);
     bench.done(change("operators", "root", false));
-    let records: Vec<_> = source.registry.snapshot().collect();
-    restore(&mut bench, &records, end(0));
+    restore(&mut bench, &source.records(), end(0));
     assert_eq!(groups_of_tokens(&bench), ["hr staff"; 2]);
     assert!(bench.registry.is_disabled("alice"));
     assert_eq!(bench.registry.groups_of("root"), ["operators"]);

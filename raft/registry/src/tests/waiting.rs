@@ -19,10 +19,9 @@ fn waiting(bench: &Bench, job: u64) -> Option<(WaitReason, u64)> {
 }
 
 fn submit_as(bench: &mut Bench, user: &str, session: &str, pool: &str) -> u64 {
-    let operation = format!("op-{}", bench.registry.applied_index());
     let submit = Submit {
         user: user.to_owned(),
-        ..submit_to(session, pool, &operation)
+        ..bench.next_submit(session, pool)
     };
     bench.accept(submit).job
 }
@@ -54,10 +53,9 @@ fn a_statement_says_why_it_waits() {
 }
 
 fn submit_in_order(bench: &mut Bench, pool: &str) -> u64 {
-    let operation = format!("op-{}", bench.registry.applied_index());
     let submit = Submit {
         in_order: true,
-        ..submit_to("a", pool, &operation)
+        ..bench.next_submit("a", pool)
     };
     bench.accept(submit).job
 }
@@ -115,18 +113,8 @@ fn users_and_their_sessions_take_turns_in_a_fair_pool() {
 
 #[test]
 fn a_thousand_of_ten_thousand_are_told_at_once() {
-    let mut bench = Bench::default();
-    bench.done(put_settings(
-        Settings {
-            max_queued: 20_000,
-            queued_bytes: 1 << 20,
-            ..settings(Mode::Isolated, 1)
-        },
-        0,
-    ));
-    bench.done(Kind::SeedPools(SeedPools {
-        pools: vec![pool("default", 0)],
-    }));
+    let mut bench = Bench::new(Mode::Isolated, 1);
+    bench.change_settings(|it| (it.max_queued, it.queued_bytes) = (20_000, 1 << 20));
     bench.done(create("a", "spark-a"));
     let mut registry = bench.registry;
     for n in 0..10_000_u64 {
