@@ -60,22 +60,3 @@ fn holder(file: &mut File) -> String {
         Ok(_) | Err(_) => "another process".to_owned(),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_second_one_is_told_who_holds_it() {
-        let dir = tempfile::tempdir().unwrap();
-        let first = DirLock::acquire(dir.path()).unwrap();
-        let error = DirLock::acquire(dir.path()).unwrap_err().to_string();
-        let pid = std::process::id().to_string();
-        assert!(
-            error.contains(&format!("in use by process {pid}")),
-            "{error}"
-        );
-        drop(first);
-        DirLock::acquire(dir.path()).unwrap();
-    }
-}

@@ -249,11 +249,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_defaults_are_allowed() {
-        Options::new("c", NodeId(1), "d").validate().unwrap();
-    }
-
-    #[test]
     fn peers_that_cannot_form_a_group_are_refused() {
         let with = |peers: &[(u64, &str)]| {
             let mut options = Options::new("c", NodeId(1), "d");
@@ -270,6 +265,7 @@ mod tests {
             matches!(absent, StartError::NotAmongPeers { .. }),
             "{absent}"
         );
+        assert!(absent.to_string().contains("node 1"), "{absent}");
         let clash = with(&[(1, "a:1"), (2, "a:1")]).validate().unwrap_err();
         assert!(matches!(clash, StartError::AddressClash { .. }), "{clash}");
         let mut other = with(&[(1, "a:1")]);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use libra_proto::types::NodeId;
 
-use crate::cluster::support::{Cut, Group, Load, pools, put_pool, until};
+use crate::cluster::support::{Cut, Group, Load, put_pool, read_pools};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_loses_nothing_that_was_acknowledged() {
@@ -25,14 +25,8 @@ async fn a_killed_leader_loses_nothing_that_was_acknowledged() {
         group.start(killed).await;
         group.wait_formed([killed]).await;
         for id in 1..=3 {
-            let handle = group.handle(id);
-            handle.read_index().await.unwrap();
-            let missing: Vec<_> = report
-                .acknowledged
-                .difference(&pools(&handle))
-                .cloned()
-                .collect();
-            assert!(missing.is_empty(), "node {id}: {missing:?}");
+            let kept = read_pools(&group.handle(id)).await;
+            assert!(report.acknowledged.is_subset(&kept), "node {id}");
         }
         group.agree().await;
     }
@@ -62,11 +56,7 @@ async fn a_leader_that_is_known_to_be_dead_is_replaced_at_once() {
     for id in others.iter().chain(&others[..1]) {
         group.handle(*id).replace_leader(NodeId(killed)).await;
     }
-    until("another leads", || {
-        let mut others = others.iter();
-        others.any(|id| group.handle(*id).leadership().borrow().is_some())
-    })
-    .await;
+    group.until_another_leads(killed).await;
     assert!(died.elapsed() < Duration::from_secs(10));
     let leader = group.handle(group.leader().await);
     assert_eq!(leader.predecessor(), None, "its silence was not waited for");
@@ -84,11 +74,7 @@ async fn divided_votes_are_followed_by_another_election_soon() {
     let replace = handles.iter().map(|it| it.replace_leader(NodeId(killed)));
     join_all(replace).await;
     group.net.heal();
-    until("another leads", || {
-        let mut handles = handles.iter();
-        handles.any(|handle| handle.leadership().borrow().is_some())
-    })
-    .await;
+    group.until_another_leads(killed).await;
     assert!(died.elapsed() < Duration::from_secs(10));
     group.shutdown().await;
 }
@@ -107,9 +93,11 @@ async fn a_leader_that_lives_gives_way_if_it_is_called_dead() {
     }
     load.progress(10).await;
     let report = load.finish().await;
-    let handle = group.handle(1);
-    handle.read_index().await.unwrap();
-    assert!(report.acknowledged.is_subset(&pools(&handle)));
+    assert!(
+        report
+            .acknowledged
+            .is_subset(&read_pools(&handles[0]).await)
+    );
     group.agree().await;
     group.shutdown().await;
 }

@@ -110,10 +110,7 @@ async fn a_leader_whose_disk_is_full_hands_over() {
     if group.leader().await != 1 {
         group.handle(2).transfer_leader(NodeId(1)).await.unwrap();
     }
-    until("another leads", || {
-        (2..=3).any(|id| group.handle(id).leadership().borrow().is_some())
-    })
-    .await;
+    group.until_another_leads(1).await;
     let other = group.leader().await;
     assert_ne!(other, 1);
     group.handle(other).propose(put_pool(1)).await.unwrap();

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use libra_proto::types::NodeId;
-use libra_raft::{ChangeError, FormError, Formation, Role};
+use libra_raft::{ChangeError, FormError, Role};
 
-use crate::cluster::support::{
-    Group, LIMIT, Load, address, named, pools, put_pool, read_pools, until,
-};
+use crate::cluster::support::{Group, LIMIT, Load, address, named, pools, put_pool, read_pools};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fourth_comes_and_the_first_goes_under_load() {
@@ -23,10 +21,7 @@ async fn a_fourth_comes_and_the_first_goes_under_load() {
     load.progress(20).await;
     let report = load.finish().await;
     assert_eq!((report.refused, report.unknown), (0, 0), "{report:?}");
-    until("the first knows", || {
-        group.node(1).formation() == Formation::Removed
-    })
-    .await;
+    group.until_removed(1).await;
     let error = group.node(1).node.formed(Duration::from_secs(1)).await;
     assert_eq!(error, Err(FormError::Removed { node: NodeId(1) }));
     group.kill(1).await;
@@ -83,17 +78,11 @@ async fn a_leader_that_is_removed_hands_over() {
     let mut group = Group::formed(3).await;
     let first = group.leader().await;
     group.handle(first).remove(NodeId(first)).await.unwrap();
-    until("it knows", || {
-        group.node(first).formation() == Formation::Removed
-    })
-    .await;
+    group.until_removed(first).await;
     group.kill(first).await;
     let second = group.leader().await;
     group.handle(second).remove(NodeId(second)).await.unwrap();
-    until("it knows", || {
-        group.node(second).formation() == Formation::Removed
-    })
-    .await;
+    group.until_removed(second).await;
     group.kill(second).await;
     let last = group.leader().await;
     let error = group.handle(last).remove(NodeId(last)).await.unwrap_err();

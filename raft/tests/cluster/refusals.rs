@@ -5,7 +5,7 @@ use std::time::Duration;
 use libra_proto::raft as wire;
 use libra_proto::raft::raft_client::RaftClient;
 use libra_proto::types::NodeId;
-use libra_raft::{FormError, Node, StartError};
+use libra_raft::{FormError, Node};
 use prost::Message;
 use tonic::Code;
 
@@ -46,7 +46,7 @@ async fn start_unserved(group: &Group, id: u64, own: &str) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refuses_a_duplicate_node_id() {
+async fn refuses_a_duplicate_node_id_or_address() {
     let group = Group::formed(3).await;
     let node = start_unserved(&group, 2, "node-8:1").await;
     // The node cannot be reached, so it is not refused yet.
@@ -68,33 +68,13 @@ async fn refuses_a_duplicate_node_id() {
         "{reason}"
     );
     second.stop().await;
-    group.agree().await;
-    group.shutdown().await;
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn refuses_a_duplicate_address() {
-    let group = Group::formed(3).await;
     let node = start_unserved(&group, 4, &address(2)).await;
     let reason = refused(&node).await;
     assert!(reason.contains("node 2"), "{reason}");
     node.shutdown().await.unwrap();
     group.agree().await;
     group.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn refuses_an_invalid_list_of_peers() {
-    let mut group = Group::new(3);
-    let mut options = group.options(4);
-    options.peers = peers(1..=3);
-    let error = group.start_with(options).await.unwrap_err();
-    assert!(matches!(error, StartError::NotAmongPeers { .. }), "{error}");
-    assert!(error.to_string().contains("node 4"), "{error}");
-    let mut options = group.options(1);
-    options.peers.insert(NodeId(2), address(3));
-    let error = group.start_with(options).await.unwrap_err();
-    assert!(matches!(error, StartError::AddressClash { .. }), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,7 @@
 
 use libra_raft::Handle;
 
-use crate::support::{put_pool, start};
+use crate::support::{put_pool, start_new};
 
 /// Proposes `total` commands from several tasks.
 async fn propose_from(handle: &Handle, proposers: u64, total: u64) {
@@ -24,9 +24,7 @@ async fn propose_from(handle: &Handle, proposers: u64, total: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_proposers_share_a_sync() {
     const TOTAL: u64 = 6400;
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path()).await;
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|_| {}).await;
     handle.read_index().await.unwrap();
 
     let before = handle.status().syncs;

@@ -44,25 +44,21 @@ fn copy_dir(from: &Path, to: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refuses_the_directory_of_another_cluster() {
+async fn refuses_the_directory_of_another_cluster_or_node() {
     let dir = used().await;
-    let mut options = options(dir.path());
-    options.cluster_name = "other".to_owned();
-    let error = refused(options, &["`test`", "`other`", "correct"]).await;
+    let mut other = options(dir.path());
+    other.cluster_name = "other".to_owned();
+    let error = refused(other, &["`test`", "`other`", "correct"]).await;
     assert!(matches!(error, StartError::OtherCluster { .. }), "{error}");
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn refuses_the_directory_of_another_node() {
-    let dir = used().await;
-    let mut options = options(dir.path());
-    options.node_id = NodeId(2);
-    let error = refused(options, &["node 1", "node 2", "correct"]).await;
+    let mut other = options(dir.path());
+    other.node_id = NodeId(2);
+    let error = refused(other, &["node 1", "node 2", "correct"]).await;
     assert!(matches!(error, StartError::OtherNode { .. }), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_of_an_older_format_is_refused_and_left_unchanged() {
+async fn a_directory_of_another_format_is_refused_and_left_unchanged() {
     let dir = used().await;
     fs::write(dir.path().join("version"), "libra-raft 1\n").unwrap();
     let contents =
@@ -74,11 +70,7 @@ async fn a_directory_of_an_older_format_is_refused_and_left_unchanged() {
     )
     .await;
     assert!(contents() == before, "the directory was changed");
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_directory_of_a_newer_format_is_refused() {
-    let dir = used().await;
     fs::write(dir.path().join("version"), "libra-raft 7\n").unwrap();
     let words = ["format 7", "at most 2", "newer Libra"];
     let error = refused(options(dir.path()), &words).await;

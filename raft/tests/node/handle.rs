@@ -5,15 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use libra_proto::types::MAX_STATEMENT_BYTES;
 use libra_proto::types::{Change, NodeId};
-use libra_raft::{FeedEvent, Node, Outcome, ProposeError, ReadError, Role};
+use libra_raft::{FeedEvent, Outcome, ProposeError, ReadError, Role};
 
-use crate::support::{LIMIT, large_text, options, pools, propose_all, put_pool, start};
+use crate::support::{LIMIT, large_text, pools, propose_all, put_pool, start_new};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_start_forms_a_group_of_one() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path()).await;
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|_| {}).await;
     assert_eq!(handle.wait_leader(LIMIT).await, Some(NodeId(1)));
     let index = handle.read_index().await.unwrap();
     let status = handle.status();
@@ -30,9 +28,7 @@ async fn a_first_start_forms_a_group_of_one() {
 /// Reading the status while openraft publishes metrics must not deadlock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn its_status_can_be_asked_for_while_much_happens() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path()).await;
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|_| {}).await;
     let done = Arc::new(AtomicBool::new(false));
     let askers: Vec<_> = (0..3)
         .map(|_| {
@@ -45,10 +41,7 @@ async fn its_status_can_be_asked_for_while_much_happens() {
             })
         })
         .collect();
-    for n in 0..400 {
-        let answer = handle.propose(put_pool(n)).await;
-        assert!(answer.is_ok(), "{n}: {answer:?}");
-    }
+    propose_all(&handle, 0..400).await;
     done.store(true, Ordering::Relaxed);
     for asker in askers {
         asker.join().unwrap();
@@ -58,9 +51,7 @@ async fn its_status_can_be_asked_for_while_much_happens() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_feed_tells_of_every_command_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path()).await;
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|_| {}).await;
     handle.read_index().await.unwrap();
     let mut feed = handle.subscribe();
     propose_all(&handle, 0..10).await;
@@ -84,9 +75,7 @@ async fn a_feed_tells_of_every_command_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_node_says_so() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path()).await;
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|_| {}).await;
     propose_all(&handle, 0..1).await;
     node.shutdown().await.unwrap();
     let error = handle.propose(put_pool(1)).await.unwrap_err();
@@ -105,11 +94,7 @@ async fn a_stopped_node_says_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_that_is_too_large_is_not_appended() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut options = options(dir.path());
-    options.max_command_bytes = 1000;
-    let node = Node::start(options).await.unwrap();
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|it| it.max_command_bytes = 1000).await;
     let before = handle.read_index().await.unwrap();
     let error = handle.propose(large_text(1000)).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Rejected);
@@ -123,9 +108,7 @@ async fn a_command_that_is_too_large_is_not_appended() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_longest_statement_is_taken() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(options(dir.path())).await.unwrap();
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|_| {}).await;
     handle
         .propose(large_text(MAX_STATEMENT_BYTES))
         .await
@@ -135,11 +118,7 @@ async fn the_longest_statement_is_taken() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_and_the_node_lives() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut options = options(dir.path());
-    options.disk.min_free_bytes = u64::MAX;
-    let node = Node::start(options).await.unwrap();
-    let handle = node.handle();
+    let (_dir, node, handle) = start_new(|it| it.disk.min_free_bytes = u64::MAX).await;
     handle.read_index().await.unwrap();
     let error = handle.propose(put_pool(1)).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Retryable);

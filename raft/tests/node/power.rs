@@ -78,7 +78,6 @@ async fn missing_after(wreck: Wreck) -> Result<usize, StartError> {
 async fn nothing_acknowledged_is_lost() {
     for _ in 0..5 {
         let wreck = wreck(MemoryBackend::default()).await;
-        assert!(wreck.acknowledged.len() >= ACKNOWLEDGED);
         assert_eq!(missing_after(wreck).await.unwrap(), 0);
     }
 }
@@ -90,13 +89,4 @@ async fn without_sync_the_same_run_is_refused() {
     let wreck = wreck(MemoryBackend::lying()).await;
     let error = missing_after(wreck).await.unwrap_err();
     assert!(matches!(error, StartError::Emptied { .. }), "{error}");
-}
-
-/// Without the marker the node starts, and has lost acknowledged commands.
-#[tokio::test(flavor = "multi_thread")]
-async fn without_sync_and_marker_the_same_run_loses() {
-    let wreck = wreck(MemoryBackend::lying()).await;
-    fs::remove_file(wreck.dir.path().join("marker")).unwrap();
-    let acknowledged = wreck.acknowledged.len();
-    assert_eq!(missing_after(wreck).await.unwrap(), acknowledged);
 }

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use libra_raft::{Node, Role, SnapshotPolicy, StartError};
 
-use crate::support::{LIMIT, large_text, named, options, propose_all, read_pools, start, until};
+use crate::support::{
+    LIMIT, large_text, named, options, propose_all, read_pools, start, start_new, until,
+};
 
 fn snapshots(dir: &Path) -> Vec<PathBuf> {
     let mut files: Vec<_> = fs::read_dir(dir.join("snapshots"))
@@ -126,14 +128,13 @@ async fn damaged_snapshots_that_nothing_makes_up_for_are_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bytes_of_log_make_a_snapshot_too_and_no_blobs() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut options = options(dir.path());
-    options.snapshot = SnapshotPolicy {
-        entries: u64::MAX,
-        log_bytes: 4 << 20,
-    };
-    let node = Node::start(options).await.unwrap();
-    let handle = node.handle();
+    let (dir, node, handle) = start_new(|it| {
+        it.snapshot = SnapshotPolicy {
+            entries: u64::MAX,
+            log_bytes: 4 << 20,
+        }
+    })
+    .await;
     while handle.status().purged_index == 0 {
         handle.propose(large_text(256 * 1024)).await.unwrap();
         assert!(

@@ -25,6 +25,16 @@ pub(crate) async fn start(dir: &Path) -> Node {
     Node::start(options(dir)).await.unwrap()
 }
 
+/// Starts a node in a new directory, with changed options.
+pub(crate) async fn start_new(adjust: fn(&mut Options)) -> (tempfile::TempDir, Node, Handle) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut options = options(dir.path());
+    adjust(&mut options);
+    let node = Node::start(options).await.unwrap();
+    let handle = node.handle();
+    (dir, node, handle)
+}
+
 /// Creates a pool that is named after its number.
 pub(crate) fn put_pool(number: u64) -> Command {
     let pool = PoolRecord {

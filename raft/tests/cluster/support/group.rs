@@ -147,6 +147,18 @@ impl Group {
         *ids.find(|id| **id != leader).unwrap()
     }
 
+    pub(crate) async fn until_another_leads(&self, old: u64) {
+        let leads = |id| id != old && self.handle(id).leadership().borrow().is_some();
+        until("another leads", || self.ids().into_iter().any(leads)).await;
+    }
+
+    pub(crate) async fn until_removed(&self, id: u64) {
+        until("it knows", || {
+            self.node(id).formation() == Formation::Removed
+        })
+        .await;
+    }
+
     /// Checks that all nodes have reached the same state.
     pub(crate) async fn agree(&self) {
         let index = self.handle(self.leader().await).read_index().await.unwrap();
