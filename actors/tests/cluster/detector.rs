@@ -33,6 +33,11 @@ async fn node() -> (Arc<FakeRegistry>, Node) {
     (registry, node)
 }
 
+async fn begin_term(registry: &FakeRegistry, term: u64) {
+    registry.lead(Some(term));
+    sleep(Duration::from_millis(10)).await;
+}
+
 /// Node 1 renews its lease for this time.
 async fn renewing(detector: &DetectorHandle, time: Duration) {
     let until = Instant::now() + time;
@@ -75,8 +80,7 @@ async fn only_the_leader_counts() {
 async fn a_silent_node_is_declared_down_in_the_leaders_term() {
     let (registry, node) = node().await;
     let detector = node.detector();
-    registry.lead(Some(7));
-    sleep(Duration::from_millis(10)).await;
+    begin_term(&registry, 7).await;
     renewing(&detector, LIMIT - TICK).await;
     assert_eq!(declared(&registry), []);
     let states: Vec<Liveness> = detector
@@ -96,8 +100,7 @@ async fn a_declaration_without_answer_is_made_again_until_the_registry_has_it() 
     let (registry, node) = node().await;
     let detector = node.detector();
     registry.set_unknown(true);
-    registry.lead(Some(7));
-    sleep(Duration::from_millis(10)).await;
+    begin_term(&registry, 7).await;
     renewing(&detector, LIMIT + Duration::from_secs(1)).await;
     let times = declared(&registry).len();
     assert!((2..=6).contains(&times), "{times}");
@@ -116,11 +119,9 @@ async fn a_declaration_without_answer_is_made_again_until_the_registry_has_it() 
 async fn the_next_term_begins_all_clocks_anew() {
     let (registry, node) = node().await;
     let detector = node.detector();
-    registry.lead(Some(7));
-    sleep(Duration::from_millis(10)).await;
+    begin_term(&registry, 7).await;
     renewing(&detector, LIMIT - TICK * 2).await;
-    registry.lead(Some(8));
-    sleep(Duration::from_millis(10)).await;
+    begin_term(&registry, 8).await;
     renewing(&detector, LIMIT - TICK).await;
     assert_eq!(declared(&registry), []);
     renewing(&detector, TICK * 3).await;
@@ -131,8 +132,7 @@ async fn the_next_term_begins_all_clocks_anew() {
 async fn a_node_that_has_ended_is_declared_down_at_once() {
     let (registry, node) = node().await;
     let detector = node.detector();
-    registry.lead(Some(7));
-    sleep(Duration::from_millis(10)).await;
+    begin_term(&registry, 7).await;
     renew(&detector, 2, "b").unwrap();
     detector.ended(NodeId(2), "b".to_owned());
     // Far less than a lease.
@@ -146,8 +146,7 @@ async fn a_crash_that_was_reported_before_its_term_counts_in_it() {
     let detector = node.detector();
     detector.ended(NodeId(1), "an earlier start".to_owned());
     detector.ended(NodeId(2), "b".to_owned());
-    registry.lead(Some(7));
-    sleep(Duration::from_millis(10)).await;
+    begin_term(&registry, 7).await;
     assert_eq!(declared(&registry), [(7, "b".to_owned(), 2)]);
     assert_eq!(renew(&detector, 2, "b"), Err(Refusal::Expired));
     assert_eq!(renew(&detector, 1, "a"), Ok(()));
@@ -159,8 +158,7 @@ async fn a_detector_that_crashes_takes_nothing_back() {
     let (registry, node) = node().await;
     let detector = node.detector();
     registry.set_unknown(true);
-    registry.lead(Some(7));
-    sleep(Duration::from_millis(10)).await;
+    begin_term(&registry, 7).await;
     renewing(&detector, LIMIT + TICK).await;
     assert_eq!(renew(&detector, 2, "b"), Err(Refusal::Expired));
     registry.panic_the_detector();

@@ -11,6 +11,9 @@ async fn a_drain_waits_until_all_sessions_have_moved() {
     let fixture = Fixture::with_session(1).await;
     let node = fixture.start(None).await;
     fixture.run(1).await;
+    let timed_out = node.drain(Duration::from_millis(100)).await;
+    assert_eq!(timed_out, Drained { left: 1 });
+
     let drained = node.drain(Duration::from_secs(20));
     let moved = async {
         // The session keeps running until it is moved.
@@ -36,14 +39,4 @@ async fn a_draining_node_serves_no_new_session() {
     let drained = node.drain(Duration::from_millis(300)).await;
     assert_eq!(drained, Drained { left: 1 });
     assert_eq!(fixture.spark.calls(), []);
-}
-
-#[tokio::test]
-async fn a_drain_times_out() {
-    let fixture = Fixture::with_session(1).await;
-    let node = fixture.start(None).await;
-    let drained = node.drain(Duration::from_millis(100)).await;
-    assert_eq!(drained, Drained { left: 1 });
-    // A session that was not moved keeps running.
-    fixture.run(1).await;
 }

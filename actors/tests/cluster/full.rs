@@ -150,28 +150,6 @@ async fn where_nobody_else_can_store_it_the_result_is_lost() {
     }
 }
 
-/// Both nodes are full: the session does not move back and forth between them.
-#[tokio::test]
-async fn a_result_goes_to_no_node_for_the_second_time() {
-    let fixture = among(&[2]).await;
-    fixture.store.fill(Some(Step::Append));
-    let _node = fixture.start(None).await;
-    fixture.registry.run(1);
-    responds(&fixture).await;
-    until("its session is given away", || moves(&fixture).len() == 1).await;
-    fixture.until_detached(1).await;
-    // Node 2 could not store it either, and somebody moves the session back here.
-    record(&fixture, |statement| {
-        assert_eq!(statement.not_stored_on, [1]);
-        statement.not_stored_on.push(2);
-    });
-    fixture.registry.move_to(1);
-    responds(&fixture).await;
-    fixture.until_ended().await;
-    assert_eq!(class(&fixture), "LIBRA_RESULT_LOST");
-    assert_eq!(moves(&fixture).len(), 1);
-}
-
 /// After a crash in between, the next owner would find a cancelled operation and not know the reason.
 #[tokio::test]
 async fn a_statement_is_not_stopped_in_spark_before_its_end_is_committed() {

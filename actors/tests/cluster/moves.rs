@@ -7,18 +7,23 @@ use std::time::{Duration, Instant};
 use libra_actors::spark::ServerAddress;
 use libra_actors::supervisor::Node;
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{OpenSession, SessionState, StatementState};
+use libra_proto::registry::{SessionState, StatementState};
 
 use crate::cluster::node::{Fixture, options};
 use crate::cluster::registry::{FakeRegistry, STARTED_MS, change_statement, operation};
 use crate::cluster::spark::Call;
 use crate::cluster::until;
 
-fn openings(fixture: &Fixture) -> Vec<OpenSession> {
-    fixture.registry.proposed(|kind| match kind {
-        Kind::OpenSession(open) => Some(open.clone()),
-        _ => None,
-    })
+/// Waits until the session is opened. Returns the epochs of all such proposals.
+async fn opened_epochs(fixture: &Fixture) -> Vec<u64> {
+    let epochs = || {
+        fixture.registry.proposed(|kind| match kind {
+            Kind::OpenSession(open) => Some(open.epoch),
+            _ => None,
+        })
+    };
+    until("it is open", || !epochs().is_empty()).await;
+    epochs()
 }
 
 #[tokio::test]
@@ -181,13 +186,11 @@ async fn a_session_that_leaves_while_it_is_opened_is_opened_by_the_next_owner() 
     fixture.registry.move_to(2);
     fixture.registry.move_to(1);
     until("it is being opened anew", || {
-        let calls = fixture.spark.calls().into_iter();
-        calls.filter(|call| *call == Call::GetVersion).count() > 1
+        fixture.spark.count(&Call::GetVersion) > 1
     })
     .await;
     fixture.spark.open_gate(true);
-    until("it is open", || !openings(&fixture).is_empty()).await;
-    let epochs: Vec<u64> = openings(&fixture).iter().map(|open| open.epoch).collect();
+    let epochs = opened_epochs(&fixture).await;
     assert_eq!(epochs, [3]);
 }
 
@@ -211,8 +214,7 @@ async fn a_closed_session_that_is_reopened_elsewhere_stays_there() {
     reopen(2);
     fixture.until_detached(1).await;
     reopen(1);
-    until("it is open", || !openings(&fixture).is_empty()).await;
-    let epochs: Vec<u64> = openings(&fixture).iter().map(|open| open.epoch).collect();
+    let epochs = opened_epochs(&fixture).await;
     assert_eq!(epochs, [3], "never for the node that it was not on");
 }
 

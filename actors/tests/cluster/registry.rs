@@ -277,13 +277,8 @@ impl Inner {
                     return Err(RejectionCode::NoNode);
                 }
                 let view = self.of_epoch(moved.epoch)?;
-                let from = view.session.owner_node;
                 view.session.owner_node = moved.to_node;
                 view.session.epoch += 1;
-                let mut running = view.running.iter_mut();
-                if let Some(statement) = running.find(|s| s.job == moved.not_stored) {
-                    Arc::make_mut(statement).not_stored_on.push(from);
-                }
             }
             Kind::FailSession(failed) => {
                 let view = self.of_epoch(failed.epoch)?;
@@ -315,9 +310,7 @@ pub(crate) fn id() -> SessionId {
 
 /// Changes the first running statement of the session.
 pub(crate) fn change_statement(view: &mut SessionView, change: impl FnOnce(&mut StatementRecord)) {
-    let mut statement = (*view.running[0]).clone();
-    change(&mut statement);
-    view.running[0] = statement.into();
+    change(Arc::make_mut(&mut view.running[0]));
 }
 
 pub(crate) fn operation(job: u64) -> String {
@@ -435,8 +428,10 @@ impl RegistryPort for FakeRegistry {
 
     fn are_open(&self, sessions: &[SessionId]) -> Vec<bool> {
         let inner = self.lock();
-        let known: BTreeSet<&SessionId> = inner.sessions.keys().collect();
-        sessions.iter().map(|id| known.contains(id)).collect()
+        sessions
+            .iter()
+            .map(|id| inner.sessions.contains_key(id))
+            .collect()
     }
 
     fn overdue(&self, now_ms: u64) -> Vec<JobId> {

@@ -87,6 +87,16 @@ async fn node() -> (Arc<Port>, Node) {
     (port, node)
 }
 
+/// Silences the leader, and measures how long the lease lasts.
+async fn ms_until_expiry(port: &Port, node: &Node) -> u128 {
+    port.set(Leader::Hangs);
+    let silent = Instant::now();
+    while node.lease().period().is_some() {
+        sleep(Duration::from_millis(1)).await;
+    }
+    silent.elapsed().as_millis()
+}
+
 #[tokio::test(start_paused = true)]
 async fn it_is_held_as_long_as_it_is_renewed() {
     let (port, node) = node().await;
@@ -97,22 +107,9 @@ async fn it_is_held_as_long_as_it_is_renewed() {
         sleep(Duration::from_millis(100)).await;
         assert_eq!(lease.period(), period);
     }
-    port.set(Leader::Hangs);
-    let silent = Instant::now();
-    while lease.period().is_some() {
-        sleep(Duration::from_millis(1)).await;
-    }
+    let left_ms = ms_until_expiry(&port, &node).await;
     // The last renewal was up to 240 ms earlier.
-    assert!(
-        silent.elapsed() <= Duration::from_millis(1_201),
-        "{:?}",
-        silent.elapsed()
-    );
-    assert!(
-        silent.elapsed() >= Duration::from_millis(950),
-        "{:?}",
-        silent.elapsed()
-    );
+    assert!((950..=1_201).contains(&left_ms), "{left_ms}");
     port.set(Leader::Renews);
     let again = lease.until_held().await;
     assert_ne!(Some(again), period, "another spell");
@@ -127,16 +124,8 @@ async fn a_slow_leader_leaves_less_of_it() {
     sleep(Duration::from_secs(3)).await;
     assert!(lease.period().is_some());
     // Pending renewals are still answered. The last of them was sent before now.
-    port.set(Leader::Hangs);
-    let silent = Instant::now();
-    while lease.period().is_some() {
-        sleep(Duration::from_millis(1)).await;
-    }
-    assert!(
-        silent.elapsed() <= Duration::from_millis(1_201),
-        "{:?}",
-        silent.elapsed()
-    );
+    let left_ms = ms_until_expiry(&port, &node).await;
+    assert!(left_ms <= 1_201, "{left_ms}");
 }
 
 /// A renewal times out after half the lease length.

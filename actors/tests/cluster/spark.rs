@@ -256,11 +256,9 @@ impl SparkConnectService for Service {
         let sql = match request.plan.and_then(|plan| plan.op_type) {
             Some(plan::OpType::Root(root)) => match root.rel_type {
                 Some(relation::RelType::Sql(sql)) => sql.query,
-                Some(relation::RelType::LocalRelation(_) | relation::RelType::Range(_)) | None => {
-                    String::new()
-                }
+                _ => String::new(),
             },
-            Some(plan::OpType::Command(_)) | None => String::new(),
+            _ => String::new(),
         };
         let is_poison = sql.contains("libra-poison-");
         let mut inner = self.note(Call::Execute(operation.clone(), sql));

@@ -57,15 +57,9 @@ async fn real_spark_says_what_is_wrong_with_a_statement() {
             assert!(found.starts_with(&context.fragment), "{code}: {context:?}");
         }
     }
-    run(&spark, "SELECT 1").await.unwrap();
-}
-
-#[tokio::test]
-async fn real_parameters_of_the_message_come_along() {
-    let error = run(&open().await.spark, "SELECT * FROM nowhere")
-        .await
-        .unwrap_err();
+    let error = run(&spark, "SELECT * FROM nowhere").await.unwrap_err();
     assert_eq!(error.error.message_parameters["relationName"], "`nowhere`");
+    run(&spark, "SELECT 1").await.unwrap();
 }
 
 /// What does not fit into the status comes from `FetchErrorDetails`, up to the limit.

@@ -10,10 +10,17 @@ use super::support::{id, open, open_with, read, run, sleeper};
 #[tokio::test]
 async fn real_a_query_gives_schema_rows_and_an_end() {
     let spark = open().await.spark;
-    let code = "SELECT id, 'é' AS text FROM range(10000)";
+    let code = "SELECT id, 'é' AS text FROM range(0, 10000, 1, 30)";
     let mut stream = spark.execute(&id(), code, "default").await.unwrap();
     let (mut names, mut rows, mut complete) = (Vec::new(), 0, false);
-    while let Some(response) = stream.next().await.unwrap() {
+    let mut drops = 0;
+    loop {
+        // A wait that is dropped loses no response.
+        let Ok(next) = tokio::time::timeout(Duration::from_micros(200), stream.next()).await else {
+            drops += 1;
+            continue;
+        };
+        let Some(response) = next.unwrap() else { break };
         match response.body {
             Body::Result(ResultPart::Schema(schema)) => names = columns(&schema),
             Body::Result(ResultPart::Batch {
@@ -39,6 +46,7 @@ async fn real_a_query_gives_schema_rows_and_an_end() {
         (names, rows, complete),
         (vec!["id".to_owned(), "text".to_owned()], 10_000, true)
     );
+    assert!(drops > 0, "the test never dropped a wait");
 }
 
 fn columns(schema: &[u8]) -> Vec<String> {
@@ -107,30 +115,4 @@ async fn real_interrupt_ends_the_stream() {
     let error = read(stream).await.unwrap_err();
     assert_eq!(error.kind, SparkErrorKind::OperationCanceled);
     assert_eq!(error.error.sql_state, "HY008");
-}
-
-#[tokio::test]
-async fn real_dropping_next_loses_nothing() {
-    let spark = open().await.spark;
-    let mut stream = spark
-        .execute(&id(), "SELECT id FROM range(0, 300, 1, 30)", "")
-        .await
-        .unwrap();
-    let (mut rows, mut complete, mut drops) = (0, false, 0);
-    loop {
-        let next = tokio::time::timeout(Duration::from_micros(200), stream.next()).await;
-        match next.map(Result::unwrap) {
-            Err(_) => drops += 1,
-            Ok(None) => break,
-            Ok(Some(response)) => match response.body {
-                Body::Result(ResultPart::Batch { rows: n, .. }) => rows += n,
-                Body::Result(ResultPart::Complete) => complete = true,
-                Body::Result(ResultPart::Schema(_) | ResultPart::Chunk { .. })
-                | Body::Progress { .. }
-                | Body::Other => {}
-            },
-        }
-    }
-    assert!(drops > 0, "the test never dropped a wait");
-    assert_eq!((rows, complete), (300, true));
 }

@@ -156,19 +156,6 @@ fn fifo_between_pools_counts_the_oldest_that_waits_in_each() {
     assert_eq!(assigned, [9, 2].map(JobId));
 }
 
-#[test]
-fn a_pool_at_its_limit_is_passed_over() {
-    let limited = PoolShare {
-        max_running: Some(2),
-        ..share(9, 9)
-    };
-    for order in [SchedulingOrder::Fair, SchedulingOrder::Fifo] {
-        let pools = [pool(limited, 1, [1, 2, 3]), pool(share(1, 0), 0, [9])];
-        let assigned = assignments(order, 8, &pools);
-        assert_eq!(assigned, [1, 9].map(JobId), "{order:?}");
-    }
-}
-
 fn any_share() -> impl Strategy<Value = PoolShare> {
     let max = prop_oneof![3 => Just(None), 1 => (1_u32..6).prop_map(Some)];
     (1_u32..8, 0_u32..6, max).prop_map(|(weight, min_share, max_running)| PoolShare {
@@ -200,42 +187,22 @@ fn startable(pool: &Contender) -> usize {
     room.min(pool.candidates.len())
 }
 
-/// How many of its candidates each pool was assigned.
-fn given(pools: &[Contender], assigned: &[JobId]) -> Vec<usize> {
-    let got = |pool: &Contender| {
-        let own = pool.candidates.iter().map(|c| c.job);
-        own.filter(|job| assigned.contains(job)).count()
-    };
-    pools.iter().map(got).collect()
-}
-
 fn any_order() -> impl Strategy<Value = SchedulingOrder> {
     prop_oneof![Just(SchedulingOrder::Fair), Just(SchedulingOrder::Fifo)]
 }
 
 proptest! {
     #[test]
-    fn work_conserving_and_within_every_limit(
+    fn work_conserving_within_every_limit_and_in_each_pools_order(
         order in any_order(), free in 0_u32..24, pools in any_pools(),
     ) {
         let assigned = assignments(order, free, &pools);
         let max: usize = pools.iter().map(startable).sum();
         prop_assert_eq!(assigned.len(), max.min(free as usize));
-        for (pool, got) in pools.iter().zip(given(&pools, &assigned)) {
-            prop_assert!(got <= startable(pool));
-        }
-    }
-
-    #[test]
-    fn a_pool_starts_its_own_in_its_own_order(
-        order in any_order(), free in 0_u32..24, pools in any_pools(),
-    ) {
-        let assigned = assignments(order, free, &pools);
-        for (pool, got) in pools.iter().zip(given(&pools, &assigned)) {
+        for pool in &pools {
             let own: Vec<JobId> = pool.candidates.iter().map(|c| c.job).collect();
-            let started: Vec<JobId> =
-                assigned.iter().copied().filter(|job| own.contains(job)).collect();
-            prop_assert_eq!(&own[..got], &started[..]);
+            let started: Vec<JobId> = assigned.iter().copied().filter(|job| own.contains(job)).collect();
+            prop_assert!(own[..startable(pool)].starts_with(&started));
         }
     }
 
@@ -325,11 +292,7 @@ proptest! {
 
 #[test]
 fn a_reserved_slot_goes_only_to_its_pool() {
-    let share = PoolShare {
-        weight: 1,
-        min_share: 0,
-        max_running: None,
-    };
+    let share = share(1, 0);
     let reserving = |jobs: &[u64]| Contender {
         unused_reserve: 1,
         ..pool(share, 5, jobs.to_vec())

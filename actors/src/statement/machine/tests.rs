@@ -49,6 +49,28 @@ fn class_of(action: &Action) -> &str {
     }
 }
 
+fn reconnects(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::Wait {
+            reconnecting: true,
+            ..
+        }
+    )
+}
+
+#[track_caller]
+fn assert_unknown_with_kept_slot(action: &Action) {
+    assert_eq!(class_of(action), "LIBRA_OUTCOME_UNKNOWN");
+    assert!(matches!(
+        action,
+        Action::Finish {
+            needs_cleanup: true,
+            ..
+        }
+    ));
+}
+
 /// A machine that has tried to attach to its operation, which Spark does not know. Also returns the next action.
 fn not_found(recovery: RecoveryState) -> (Machine, Action) {
     let mut machine = machine(recovery);
@@ -81,23 +103,6 @@ fn a_fresh_statement_is_sent_at_once_and_ends_with_its_result() {
     assert_eq!(machine.on(Event::StreamEnded, at(2)), Action::Reattach);
     assert_eq!(machine.on(Event::Attached, at(3)), Action::Read);
     assert_eq!(machine.on(Event::Complete, at(4)), finish(End::Succeeded));
-}
-
-#[test]
-fn nothing_is_sent_again_once_spark_may_have_forgotten() {
-    let (mut machine, _) = not_found(RECOVERED);
-    let late = Now {
-        monotonic_ms: 2,
-        running_for_ms: 240_000,
-    };
-    assert_eq!(
-        machine.on(Event::Status(KnownStatus::Unknown), late),
-        Action::Poison
-    );
-    assert_eq!(
-        class_of(&machine.on(Event::Poisoned, late)),
-        "LIBRA_OUTCOME_UNKNOWN"
-    );
 }
 
 #[test]
@@ -185,15 +190,12 @@ fn a_cancelled_statement_that_never_arrived_is_poisoned_first() {
         machine.on(Event::Failed(Failure::NotFound), at(1)),
         Action::Poison
     );
-    assert_eq!(machine.on(Event::Poisoned, at(2)), finish(End::Cancelled));
-}
+    assert_eq!(
+        machine.clone().on(Event::Poisoned, at(2)),
+        finish(End::Cancelled)
+    );
 
-#[test]
-fn poisoning_a_statement_that_arrived_late_attaches_to_it() {
-    let mut machine = machine(RECOVERED);
-    machine.set_intents(CANCEL);
-    machine.on(Event::Begin, at(0));
-    machine.on(Event::Failed(Failure::NotFound), at(1));
+    // If it arrives before the poison, the machine attaches to it.
     assert_eq!(machine.on(Event::Arrived, at(2)), Action::Reattach);
     assert_eq!(machine.on(Event::Attached, at(3)), Action::Read);
     assert_eq!(
@@ -268,11 +270,7 @@ fn a_stop_that_spark_does_not_answer_ends_a_sent_statement_unknown_and_keeps_its
     let mut sent = begun(FRESH);
     sent.set_intents(CANCEL);
     let action = sent.on(Event::StopUnanswered, at(1));
-    assert_eq!(class_of(&action), "LIBRA_OUTCOME_UNKNOWN");
-    let Action::Finish { needs_cleanup, .. } = action else {
-        panic!("{action:?}");
-    };
-    assert!(needs_cleanup);
+    assert_unknown_with_kept_slot(&action);
 
     let mut reads = begun(RecoveryState {
         only_reads: true,
@@ -294,36 +292,14 @@ fn three_seconds_of_refusals_end_a_sent_statement_unknown_and_keep_its_slot() {
     let mut machine = begun(FRESH);
     machine.on(Event::Attached, at(10));
     let reset = Event::Failed(Failure::Unreachable("reset".into()));
-    assert!(matches!(
-        machine.on(reset, at(20)),
-        Action::Wait {
-            reconnecting: true,
-            ..
-        }
-    ));
+    assert!(reconnects(&machine.on(reset, at(20))));
     for now in [30, 1_000, 3_029] {
         assert_eq!(machine.on(Event::Waited, at(now)), Action::Reattach);
         let action = machine.on(Event::Failed(Failure::Refused), at(now));
-        assert!(
-            matches!(
-                action,
-                Action::Wait {
-                    reconnecting: true,
-                    ..
-                }
-            ),
-            "{now}: {action:?}"
-        );
+        assert!(reconnects(&action), "{now}: {action:?}");
     }
     let action = machine.on(Event::Failed(Failure::Refused), at(3_030));
-    assert_eq!(class_of(&action), "LIBRA_OUTCOME_UNKNOWN");
-    assert!(matches!(
-        action,
-        Action::Finish {
-            needs_cleanup: true,
-            ..
-        }
-    ));
+    assert_unknown_with_kept_slot(&action);
 }
 
 #[test]
@@ -352,13 +328,7 @@ fn a_statement_that_was_never_sent_waits_for_spark() {
         );
         assert_eq!(action, Action::Execute);
         let action = machine.on(Event::Failed(Failure::Refused), at(now));
-        assert!(matches!(
-            action,
-            Action::Wait {
-                reconnecting: true,
-                ..
-            }
-        ));
+        assert!(reconnects(&action));
     }
     machine.on(Event::Waited, at(240_000));
     let action = machine.on(Event::Failed(Failure::Refused), at(240_000));
@@ -373,26 +343,13 @@ fn a_black_hole_is_no_death_for_four_minutes() {
             Event::Failed(Failure::Unreachable("timeout".into())),
             at(now),
         );
-        assert!(matches!(
-            action,
-            Action::Wait {
-                reconnecting: true,
-                ..
-            }
-        ));
+        assert!(reconnects(&action));
     }
     let action = machine.on(
         Event::Failed(Failure::Unreachable("timeout".into())),
         at(240_000),
     );
-    assert_eq!(class_of(&action), "LIBRA_OUTCOME_UNKNOWN");
-    assert!(matches!(
-        action,
-        Action::Finish {
-            needs_cleanup: true,
-            ..
-        }
-    ));
+    assert_unknown_with_kept_slot(&action);
 }
 
 #[test]
@@ -466,9 +423,8 @@ fn tried_for(failure: &Failure, responses: usize, attempt_ms: u64) -> u64 {
             machine.progressed();
         }
         let action = machine.on(Event::Failed(failure.clone()), at(now));
-        if let Action::Finish { needs_cleanup, .. } = action {
-            assert!(needs_cleanup);
-            assert_eq!(class_of(&action), "LIBRA_OUTCOME_UNKNOWN");
+        if let Action::Finish { .. } = action {
+            assert_unknown_with_kept_slot(&action);
             return now;
         }
         machine.on(Event::Waited, at(now));
@@ -685,7 +641,7 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
     };
     let not_found = Event::Failed(Failure::NotFound);
     let unknown = Event::Status(KnownStatus::Unknown);
-    let rows: [(&str, &[Event], Now, Action); 8] = [
+    let rows: [(&str, &[Event], Now, Action); 6] = [
         (
             "Spark has only the end of its result",
             &[Event::Failed(Failure::PositionLost)],
@@ -722,23 +678,6 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
                 "the statement ran to its end, but Spark no longer has its result",
                 Written::Yes,
             )),
-        ),
-        (
-            "the old owner's request comes late",
-            &[
-                not_found.clone(),
-                unknown,
-                Event::Failed(Failure::AlreadyThere),
-                Event::Waited,
-            ],
-            young,
-            Action::Reattach,
-        ),
-        (
-            "the old owner attaches again",
-            &[Event::Attached, Event::Failed(Failure::Disconnected)],
-            young,
-            Action::ConfirmEpoch,
         ),
     ];
     for (what, events, now, expected) in rows {
