@@ -251,12 +251,6 @@ mod tests {
         }
     }
 
-    const NONE: LiveStatus = LiveStatus {
-        progress: None,
-        reconnecting: false,
-        waits_for_reader: false,
-    };
-
     #[test]
     fn what_others_say_is_shown_and_not_told_on() {
         let live = LiveStatuses::default();
@@ -272,13 +266,17 @@ mod tests {
         assert!(changed.try_recv().is_err(), "an equal sign is no change");
         apply(false, &[(1, None)]);
         assert_eq!(changed.try_recv(), Ok(JobId(1)));
-        assert_eq!(live.status(JobId(1)), NONE);
+        assert_eq!(live.status(JobId(1)), LiveStatus::default());
         apply(true, &[(3, Some(with_tasks(3)))]);
-        assert_eq!(live.status(JobId(2)), NONE, "the whole says nothing of it");
+        assert_eq!(
+            live.status(JobId(2)),
+            LiveStatus::default(),
+            "the whole says nothing of it"
+        );
         live.forget(NodeId(3));
         assert_eq!(live.status(JobId(3)), with_tasks(3));
         live.forget(NodeId(2));
-        assert_eq!(live.status(JobId(3)), NONE);
+        assert_eq!(live.status(JobId(3)), LiveStatus::default());
         assert!(own.try_recv().is_err() && live.own().is_empty());
     }
 

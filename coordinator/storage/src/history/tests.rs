@@ -34,9 +34,13 @@ impl TestHistory {
 
     async fn with(statements: impl IntoIterator<Item = StatementRecord>) -> Self {
         let kept = Self::new().await;
-        let statements = statements.into_iter().map(Arc::new).collect();
-        kept.history.write(statements).await.unwrap();
+        kept.write(statements).await;
         kept
+    }
+
+    async fn write(&self, statements: impl IntoIterator<Item = StatementRecord>) {
+        let statements = statements.into_iter().map(Arc::new).collect();
+        self.history.write(statements).await.unwrap();
     }
 
     async fn search(
@@ -357,8 +361,7 @@ async fn each_statement_counts_once_for_its_user_its_pool_and_each_tag() {
     assert_eq!(kept.usage(UsageBy::User, 0..200).await, [sum("ann", 1, 0)]);
     // The usage comes later than the statement, and may come again after a restart.
     for _ in 0..2 {
-        let again = vec![Arc::new(first.clone()), Arc::new(second.clone())];
-        kept.history.write(again).await.unwrap();
+        kept.write([first.clone(), second.clone()]).await;
     }
     let found = kept.history.find(JobId(1)).await.unwrap().unwrap();
     assert_eq!(found.usage, first.usage);
@@ -379,8 +382,7 @@ async fn a_new_disk_gets_the_sums_of_statements_that_are_gone() {
     old.history.trim(0, 2, u64::MAX >> 1).await.unwrap();
     let second_of_day = consumed(7, 4, 40, &[]);
     let new = TestHistory::with([second_of_day.clone()]).await;
-    let second_of_day = vec![Arc::new(second_of_day)];
-    old.history.write(second_of_day).await.unwrap();
+    old.write([second_of_day]).await;
     for _ in 0..2 {
         new.history.import(&old.history).await.unwrap();
         for by in [UsageBy::User, UsageBy::Pool, UsageBy::Tag] {
@@ -388,8 +390,7 @@ async fn a_new_disk_gets_the_sums_of_statements_that_are_gone() {
             assert_eq!(sums, old.usage(by, 0..10).await, "{by:?}");
         }
         // The sums of this day contain the statement already.
-        let late = vec![Arc::new(consumed(2, 2, 2, &["a"]))];
-        new.history.write(late).await.unwrap();
+        new.write([consumed(2, 2, 2, &["a"])]).await;
     }
 }
 
@@ -402,7 +403,7 @@ async fn a_user_cannot_fill_the_disk_with_tags() {
         job: 2_000,
         ..tagged(1)
     };
-    kept.history.write(vec![Arc::new(again)]).await.unwrap();
+    kept.write([again]).await;
     let first = &kept.usage(UsageBy::Tag, 0..10).await[0];
     assert_eq!(*first, ("tag-1".to_owned(), 2, 2));
     let all = kept.usage(UsageBy::User, 0..10).await;

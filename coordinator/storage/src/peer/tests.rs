@@ -4,25 +4,19 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
-use libra_actors::ports::{ProgressReporter, ResultPart, ResultStorePort};
+use futures::StreamExt;
+use libra_actors::ports::{ProgressReporter, ResultStorePort};
 use libra_proto::registry::{Holder, ResultManifest};
 use libra_proto::types::{Epoch, JobId, NodeId};
 
 use super::{Contacts, relay};
 use crate::live::LiveStatus;
 use crate::testing::nodes::{TestNode, nodes, until};
-use crate::testing::{EPOCH, JOB, arrow, batch, columns, schema, stored};
-use crate::{LineFormat, ReadError, RenderOptions, ResultReader};
+use crate::testing::{EPOCH, JOB, arrow, columns, csv, equal_batches, schema, stored};
+use crate::{ReadError, RenderOptions, ResultReader};
 
 const BATCHES: u64 = 30;
 const ROWS: u64 = 5_000;
-
-fn parts(batches: u64, rows: u64) -> Vec<ResultPart> {
-    let mut parts = vec![schema(columns())];
-    parts.extend((0..batches).map(|number| batch(number * rows, rows, None)));
-    parts
-}
 
 fn holder(node: &TestNode) -> Holder {
     Holder {
@@ -35,7 +29,7 @@ fn holder(node: &TestNode) -> Holder {
 async fn on_each(nodes: &[&TestNode], batches: u64, rows: u64) -> ResultManifest {
     let mut manifest = ResultManifest::default();
     for node in nodes {
-        manifest = stored(&node.store, parts(batches, rows)).await;
+        manifest = stored(&node.store, equal_batches(batches, rows)).await;
     }
     manifest.holders = nodes.iter().map(|node| holder(node)).collect();
     manifest
@@ -51,12 +45,7 @@ async fn everything(reader: &ResultReader) -> Vec<Bytes> {
         (rows - 1, None),
         (rows, None),
     ] {
-        let chunks: Vec<Bytes> = reader
-            .lines(LineFormat::Csv, offset, limit)
-            .try_collect()
-            .await
-            .unwrap();
-        all.push(chunks.concat().into());
+        all.push(csv(reader, offset, limit).await.into());
         let limit = limit.unwrap_or(100);
         let page = reader.page(offset, limit, RenderOptions::default()).await;
         let page = page.unwrap();
@@ -67,8 +56,11 @@ async fn everything(reader: &ResultReader) -> Vec<Bytes> {
 }
 
 fn file(node: &TestNode) -> std::path::PathBuf {
-    let name = format!("{JOB}-epoch-{EPOCH}.result");
-    node.store.dir().join("07").join(name)
+    crate::store::names::path(node.store.dir(), JOB, EPOCH)
+}
+
+async fn download(node: &TestNode, manifest: &ResultManifest) -> Bytes {
+    arrow(&node.store.reader(JOB, manifest).await.unwrap()).await
 }
 
 #[tokio::test]
@@ -98,10 +90,10 @@ async fn what_is_read_on_another_node_is_the_same() {
 async fn another_holder_goes_on_when_one_dies_in_the_middle() {
     let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
-    let here = nodes[1].store.reader(JOB, &manifest).await.unwrap();
+    let expected = download(&nodes[1], &manifest).await;
     let reader = nodes[2].store.reader(JOB, &manifest).await.unwrap();
     nodes[0].link.die_after(manifest.file_length / 2);
-    assert!(arrow(&reader).await == arrow(&here).await);
+    assert!(arrow(&reader).await == expected);
     assert!(nodes[0].link.is_dead(), "it died while it was read from");
     assert!(nodes[1].link.sent() >= manifest.file_length / 3);
     // A frozen node causes a timeout, and the stream continues at the same position.
@@ -115,7 +107,7 @@ async fn another_holder_goes_on_when_one_dies_in_the_middle() {
     while let Some(chunk) = stream.next().await {
         read.extend_from_slice(&chunk.unwrap());
     }
-    assert!(arrow(&here).await == read);
+    assert!(expected == read);
 }
 
 /// Holders that are down are asked last. Otherwise each page of a result would wait until the request to such a holder
@@ -127,16 +119,14 @@ async fn a_holder_that_is_down_is_not_asked_before_the_others() {
         let manifest = on_each(&[&nodes[0], &nodes[1]], batches, rows).await;
         nodes[0].link.freeze(true);
         directory.set_down(1);
-        let here = nodes[1].store.reader(JOB, &manifest).await.unwrap();
-        let there = nodes[2].store.reader(JOB, &manifest).await.unwrap();
-        assert!(arrow(&there).await == arrow(&here).await);
+        let expected = download(&nodes[1], &manifest).await;
+        assert!(download(&nodes[2], &manifest).await == expected);
         assert_eq!(nodes[0].link.accepted(), 0);
         // If no other holder is left, the node that is down is asked too. The small result is already cached, so it
         // needs no request.
         nodes[0].link.freeze(false);
         nodes[1].link.kill();
-        let there = nodes[2].store.reader(JOB, &manifest).await.unwrap();
-        assert!(arrow(&there).await == arrow(&here).await);
+        assert!(download(&nodes[2], &manifest).await == expected);
         assert_eq!(nodes[0].link.accepted() > 0, batches > 1);
     }
 }
@@ -145,8 +135,7 @@ async fn a_holder_that_is_down_is_not_asked_before_the_others() {
 async fn a_damaged_copy_is_refused_and_the_whole_one_read() {
     let (_, nodes) = nodes(3).await;
     let manifest = on_each(&[&nodes[0], &nodes[1]], BATCHES, ROWS).await;
-    let here = nodes[1].store.reader(JOB, &manifest).await.unwrap();
-    let expected = arrow(&here).await;
+    let expected = download(&nodes[1], &manifest).await;
     let mut damaged = fs::read(file(&nodes[0])).unwrap();
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
@@ -160,12 +149,10 @@ async fn a_damaged_copy_is_refused_and_the_whole_one_read() {
     let mut manifest = on_each(&[&others[1]], BATCHES, ROWS).await;
     manifest.holders.insert(0, holder(&others[0]));
     fs::write(file(&others[0]), &damaged).unwrap();
-    let reader = others[2].store.reader(JOB, &manifest).await.unwrap();
-    assert!(arrow(&reader).await == expected);
+    assert!(download(&others[2], &manifest).await == expected);
     assert!(others[0].link.sent() < 10_000, "nothing of it was sent");
     // A node whose own copy is damaged reads the result from another node.
-    let reader = others[0].store.reader(JOB, &manifest).await.unwrap();
-    assert!(arrow(&reader).await == expected);
+    assert!(download(&others[0], &manifest).await == expected);
 }
 
 #[tokio::test]

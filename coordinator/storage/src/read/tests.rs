@@ -21,8 +21,8 @@ use libra_proto::spark::data_type::{self, Kind};
 use super::*;
 use crate::ipc;
 use crate::testing::{
-    EPOCH, JOB, UNLIMITED, arrow, batch, columns, field, in_pieces, name, schema, spark, store,
-    stored, stream, string, structure, temporary_store,
+    EPOCH, JOB, UNLIMITED, arrow, batch, columns, csv, equal_batches, field, in_pieces, json_rows,
+    name, schema, spark, store, stored, stream, string, structure, temporary_store,
 };
 use crate::{Limits, RenderOptions, ResultStore};
 
@@ -50,15 +50,14 @@ async fn reader_of(store: &ResultStore, parts: Vec<ResultPart>) -> ResultReader 
     store.reader(JOB, &manifest).await.unwrap()
 }
 
+async fn temporary_reader(parts: Vec<ResultPart>) -> (tempfile::TempDir, ResultReader) {
+    let (dir, store) = temporary_store().await;
+    (dir, reader_of(&store, parts).await)
+}
+
 fn expected_rows(from: u64, to: u64) -> String {
     let rows = (from..to).map(|row| serde_json::json!([row, name(row)]).to_string());
     format!("[{}]", rows.collect::<Vec<_>>().join(","))
-}
-
-async fn csv(reader: &ResultReader, offset: u64, limit: Option<u64>) -> String {
-    let stream = reader.lines(LineFormat::Csv, offset, limit);
-    let chunks: Vec<Bytes> = stream.try_collect().await.unwrap();
-    String::from_utf8(chunks.concat()).unwrap()
 }
 
 fn ids(stream: &Bytes) -> Vec<i64> {
@@ -73,8 +72,7 @@ fn ids(stream: &Bytes) -> Vec<i64> {
 
 #[tokio::test]
 async fn any_page_of_any_size() {
-    let (_dir, store) = temporary_store().await;
-    let reader = reader_of(&store, parts()).await;
+    let (_dir, reader) = temporary_reader(parts()).await;
     assert_eq!((reader.row_count(), reader.is_truncated()), (TOTAL, false));
     for offset in 0..TOTAL + 2 {
         for limit in [0, 1, 2, 5, 100, u64::MAX] {
@@ -91,8 +89,7 @@ async fn any_page_of_any_size() {
 
 #[tokio::test]
 async fn csv_reads_back_and_tells_null_from_empty() {
-    let (_dir, store) = temporary_store().await;
-    let reader = reader_of(&store, parts()).await;
+    let (_dir, reader) = temporary_reader(parts()).await;
     let whole = csv(&reader, 0, None).await;
     let begin = "id,name\r\n0,\r\n1,\"row, \"\"1\"\"\"\r\n2,\"row, \"\"2\"\"\"\r\n3,\r\n";
     assert!(whole.starts_with(begin), "{whole}");
@@ -119,9 +116,8 @@ async fn batches_that_came_in_pieces_read_like_all_others() {
         assert_eq!(pieces.row_count(), TOTAL);
         assert_eq!(arrow(&pieces).await, arrow(&whole).await, "{length}");
         for offset in 0..TOTAL {
-            let page = pieces.page(offset, 2, RenderOptions::default()).await;
             let rows = expected_rows(offset, (offset + 2).min(TOTAL));
-            assert_eq!(page.unwrap().rows.get(), rows);
+            assert_eq!(json_rows(&pieces, offset, 2).await, rows);
             let part = csv(&pieces, offset, Some(3)).await;
             assert_eq!(part, csv(&whole, offset, Some(3)).await);
         }
@@ -215,8 +211,7 @@ async fn a_column_of_as_many_levels_as_are_allowed_reads_in_every_form() {
             data: stream(vec![("deep", values)], None),
         };
         let reader = reader_of(&store, vec![schema(columns.clone()), batch.clone()]).await;
-        let page = reader.page(0, 9, RenderOptions::default()).await.unwrap();
-        assert_eq!(page.rows.get(), format!("[[{json}]]"));
+        assert_eq!(json_rows(&reader, 0, 9).await, format!("[[{json}]]"));
         let quoted = json.replace('"', "\"\"");
         let text = csv(&reader, 0, None).await;
         assert!(text.contains(&quoted), "{text}");
@@ -264,9 +259,7 @@ async fn refuses_to_store_an_unreadable_batch() {
 
 #[tokio::test]
 async fn a_long_csv_comes_in_chunks() {
-    let (_dir, store) = temporary_store().await;
-    let long = vec![schema(columns()), batch(0, 20_000, None)];
-    let reader = reader_of(&store, long).await;
+    let (_dir, reader) = temporary_reader(equal_batches(1, 20_000)).await;
     let chunks: Vec<Bytes> = reader
         .lines(LineFormat::Csv, 0, None)
         .try_collect()
@@ -280,8 +273,7 @@ async fn a_long_csv_comes_in_chunks() {
 
 #[tokio::test]
 async fn arrow_is_one_stream_of_sparks_own_messages() {
-    let (_dir, store) = temporary_store().await;
-    let reader = reader_of(&store, parts()).await;
+    let (_dir, reader) = temporary_reader(parts()).await;
     let whole = arrow(&reader).await;
     assert_eq!(ids(&whole), (0..11).collect::<Vec<_>>());
     assert_eq!(arrow(&reader).await, whole, "the same bytes again");
@@ -307,10 +299,7 @@ async fn arrow_is_one_stream_of_sparks_own_messages() {
 
 #[tokio::test]
 async fn small_batches_are_downloaded_many_at_once_and_not_all() {
-    let (_dir, store) = temporary_store().await;
-    let batches = (0..100).map(|n| batch(n * 1000, 1000, None));
-    let parts = [schema(columns())].into_iter().chain(batches).collect();
-    let reader = reader_of(&store, parts).await;
+    let (_dir, reader) = temporary_reader(equal_batches(100, 1000)).await;
     let chunks: Vec<Bytes> = reader.arrow_stream().try_collect().await.unwrap();
     let lengths: Vec<usize> = chunks.iter().map(Bytes::len).collect();
     let (last, whole) = lengths.split_last().unwrap();
@@ -327,10 +316,7 @@ async fn small_batches_are_downloaded_many_at_once_and_not_all() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_that_take_nothing_keep_nobody_from_reading() {
-    let (_dir, store) = temporary_store().await;
-    let batches = (0..4).map(|n| batch(n * 30_000, 30_000, None));
-    let parts = [schema(columns())].into_iter().chain(batches).collect();
-    let reader = reader_of(&store, parts).await;
+    let (_dir, reader) = temporary_reader(equal_batches(4, 30_000)).await;
     let mut stalled: Vec<_> = (0..100).map(|_| Box::pin(reader.arrow_stream())).collect();
     let firsts = stalled.iter_mut().map(|stream| stream.try_next());
     futures::future::try_join_all(firsts).await.unwrap();
@@ -364,7 +350,6 @@ async fn a_result_cut_inside_a_batch_ends_exactly_there() {
 
 #[tokio::test]
 async fn without_a_batch_the_schema_is_made_from_sparks() {
-    let (_dir, store) = temporary_store().await;
     let mut fields = columns();
     let repeated = vec![
         field("a", string()),
@@ -381,7 +366,7 @@ async fn without_a_batch_the_schema_is_made_from_sparks() {
             value_contains_null: true,
         }),
     ));
-    let reader = reader_of(&store, vec![schema(fields)]).await;
+    let (_dir, reader) = temporary_reader(vec![schema(fields)]).await;
     let whole = arrow(&reader).await;
     let read = StreamReader::try_new(whole.as_ref(), None).unwrap();
     let schema = read.schema();
@@ -394,15 +379,13 @@ async fn without_a_batch_the_schema_is_made_from_sparks() {
     let inner = schema.field(2).data_type().to_string();
     assert!(inner.contains("a_0") && inner.contains("a_1"), "{inner}");
     assert_eq!(read.count(), 0);
-    let page = reader.page(0, 9, RenderOptions::default()).await.unwrap();
-    assert_eq!(page.rows.get(), "[]");
+    assert_eq!(json_rows(&reader, 0, 9).await, "[]");
     let header = csv(&reader, 0, None).await;
     assert_eq!(header, "id,name,s,v,m\r\n");
 }
 
 #[tokio::test]
 async fn statements_without_columns() {
-    let (_dir, store) = temporary_store().await;
     let empty = ResultPart::Batch {
         rows: 0,
         start_offset: Some(0),
@@ -412,7 +395,7 @@ async fn statements_without_columns() {
             writer.unwrap().into_inner().unwrap().into()
         },
     };
-    let reader = reader_of(&store, vec![schema(vec![]), empty]).await;
+    let (_dir, reader) = temporary_reader(vec![schema(vec![]), empty]).await;
     assert!(reader.schema().is_empty());
     let page = reader.page(0, 9, RenderOptions::default()).await.unwrap();
     assert_eq!(
@@ -427,7 +410,6 @@ async fn statements_without_columns() {
 
 #[tokio::test]
 async fn strings_of_any_bytes_do_not_spoil_their_batch() {
-    let (_dir, store) = temporary_store().await;
     let values: ArrayRef = Arc::new(BinaryArray::from(vec![b"\xffA".as_slice(), b"ok"]));
     // Binary data with a string type in the schema, as Spark sends it for `cast(X'ff41' as string)`.
     let data = stream(vec![("s", values)], None);
@@ -443,15 +425,13 @@ async fn strings_of_any_bytes_do_not_spoil_their_batch() {
         start_offset: Some(0),
         data: invalid.into(),
     };
-    let reader = reader_of(&store, vec![schema(vec![field("s", string())]), part]).await;
-    let page = reader.page(0, 9, RenderOptions::default()).await.unwrap();
-    assert_eq!(page.rows.get(), "[[\"\u{fffd}A\"],[\"ok\"]]");
+    let (_dir, reader) = temporary_reader(vec![schema(vec![field("s", string())]), part]).await;
+    assert_eq!(json_rows(&reader, 0, 9).await, "[[\"\u{fffd}A\"],[\"ok\"]]");
     assert_eq!(csv(&reader, 0, None).await, "s\r\n\u{fffd}A\r\nok\r\n");
 }
 
 #[tokio::test]
 async fn reports_a_wrong_row_count() {
-    let (_dir, store) = temporary_store().await;
     let ints: ArrayRef = Arc::new(Int32Array::from(vec![1]));
     let part = |rows, columns| ResultPart::Batch {
         rows,
@@ -460,7 +440,7 @@ async fn reports_a_wrong_row_count() {
     };
     let columns = vec![("s", ints)];
     let parts = vec![schema(vec![field("s", string())]), part(2, columns)];
-    let reader = reader_of(&store, parts).await;
+    let (_dir, reader) = temporary_reader(parts).await;
     let page = reader.page(0, 9, RenderOptions::default()).await;
     let refused = page.unwrap_err();
     assert!(matches!(refused, ReadError::Unreadable { .. }));
@@ -476,14 +456,13 @@ async fn reports_a_wrong_row_count() {
 
 #[tokio::test]
 async fn a_change_of_schema_inside_a_result_is_refused() {
-    let (_dir, store) = temporary_store().await;
     let other: ArrayRef = Arc::new(Int64Array::from(vec![1]));
     let part = ResultPart::Batch {
         rows: 1,
         start_offset: Some(3),
         data: stream(vec![("other", other)], None),
     };
-    let reader = reader_of(&store, vec![schema(columns()), batch(0, 3, None), part]).await;
+    let (_dir, reader) = temporary_reader(vec![schema(columns()), batch(0, 3, None), part]).await;
     let stream = reader.arrow_stream().try_collect::<Vec<_>>().await;
     assert!(matches!(stream, Err(ReadError::Unreadable { .. })));
 }

@@ -24,8 +24,7 @@ pub fn texts(stream: &Bytes, column: usize) -> Vec<String> {
 mod tests {
     use std::sync::Arc;
 
-    use arrow_array::{Int32Array, RecordBatch, StringArray};
-    use arrow_ipc::writer::StreamWriter;
+    use arrow_array::{Int32Array, StringArray};
 
     use super::*;
 
@@ -33,10 +32,7 @@ mod tests {
     fn only_texts_are_read() {
         let names = Arc::new(StringArray::from(vec![Some("a"), None, Some("ä")])) as _;
         let numbers = Arc::new(Int32Array::from(vec![1, 2, 3])) as _;
-        let batch = RecordBatch::try_from_iter([("name", names), ("id", numbers)]).unwrap();
-        let mut writer = StreamWriter::try_new(Vec::new(), &batch.schema()).unwrap();
-        writer.write(&batch).unwrap();
-        let stream = Bytes::from(writer.into_inner().unwrap());
+        let stream = crate::testing::stream(vec![("name", names), ("id", numbers)], None);
         assert_eq!(texts(&stream, 0), ["a", "ä"]);
         for (stream, column) in [(&stream, 1), (&stream, 2), (&Bytes::new(), 0)] {
             assert_eq!(texts(stream, column), [""; 0]);

@@ -82,12 +82,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    fn text(write: impl FnOnce(&mut Vec<u8>)) -> String {
-        let mut out = Vec::new();
-        write(&mut out);
-        String::from_utf8(out).unwrap()
-    }
+    use crate::testing::text;
 
     #[test]
     fn dates_over_the_whole_range() {

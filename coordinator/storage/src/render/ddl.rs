@@ -144,18 +144,7 @@ mod tests {
 
     use super::*;
     use crate::render::{columns, fields};
-    use crate::testing::{field, spark, string, structure};
-
-    fn int() -> Kind {
-        Kind::Integer(kinds::Integer {})
-    }
-
-    fn array_of(kind: Kind) -> Kind {
-        Kind::Array(kinds::Array {
-            element_type: spark(kind).to_nested(),
-            contains_null: true,
-        })
-    }
+    use crate::testing::{array_of, field, int, spark, string, structure};
 
     fn interval(start: i32, end: i32) -> Kind {
         Kind::DayTimeInterval(kinds::DayTimeInterval {

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow_array::builder::{
-    Int32Builder, ListBuilder, MapBuilder, MapFieldNames, StringBuilder, StructBuilder,
-};
+use arrow_array::builder::{Int32Builder, ListBuilder, MapBuilder, StringBuilder};
 use arrow_array::types::IntervalMonthDayNano;
 use arrow_array::*;
 use arrow_schema::{DataType as ArrowType, Field, Fields};
@@ -12,7 +10,7 @@ use libra_proto::spark::DataType;
 use libra_proto::spark::data_type::{self as spark_type, Kind};
 
 use super::*;
-use crate::testing::{field, long, spark, string, structure};
+use crate::testing::{array_of, field, int, long, spark, string, structure};
 
 fn cells<'a>(kind: &DataType, array: &'a dyn Array) -> Cells<'a> {
     let field = Field::new("c", array.data_type().clone(), true);
@@ -219,17 +217,6 @@ fn void_is_null() {
     check(Kind::Null(spark_type::Null {}), NullArray::new(1), &[]);
 }
 
-fn array_of(kind: Kind) -> Kind {
-    Kind::Array(spark_type::Array {
-        element_type: spark(kind).to_nested(),
-        contains_null: true,
-    })
-}
-
-fn int() -> Kind {
-    Kind::Integer(spark_type::Integer {})
-}
-
 #[test]
 fn arrays_and_maps() {
     let mut lists = ListBuilder::new(ListBuilder::new(Int32Builder::new()));
@@ -245,12 +232,7 @@ fn arrays_and_maps() {
     check(nested.clone(), lists.clone(), &expected);
     check(nested, lists.slice(1, 2), &expected[1..]);
 
-    let names = MapFieldNames {
-        entry: "entries".to_owned(),
-        key: "key".to_owned(),
-        value: "value".to_owned(),
-    };
-    let mut maps = MapBuilder::new(Some(names), StringBuilder::new(), Int32Builder::new());
+    let mut maps = MapBuilder::new(None, StringBuilder::new(), Int32Builder::new());
     maps.keys().append_value("a");
     maps.values().append_value(1);
     maps.keys().append_value("a");
@@ -276,22 +258,11 @@ fn structs() {
         Field::new("a_0", ArrowType::Int32, true),
         Field::new("a_1", ArrowType::Utf8, true),
     ];
-    let mut rows = StructBuilder::from_fields(fields, 3);
-    for (number, text) in [(Some(1), Some("x")), (None, None)] {
-        rows.field_builder::<Int32Builder>(0)
-            .unwrap()
-            .append_option(number);
-        rows.field_builder::<StringBuilder>(1)
-            .unwrap()
-            .append_option(text);
-        rows.append(true);
-    }
-    rows.field_builder::<Int32Builder>(0).unwrap().append_null();
-    rows.field_builder::<StringBuilder>(1)
-        .unwrap()
-        .append_null();
-    rows.append(false);
-    let rows = rows.finish();
+    let values: Vec<ArrayRef> = vec![
+        Arc::new(Int32Array::from(vec![Some(1), None, None])),
+        Arc::new(StringArray::from(vec![Some("x"), None, None])),
+    ];
+    let rows = StructArray::new(fields.into(), values, Some(vec![true, true, false].into()));
     check(
         structure(vec![field("a", int()), field("b\"", string())]),
         rows.clone(),

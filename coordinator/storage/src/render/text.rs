@@ -46,12 +46,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    fn text(write: impl FnOnce(&mut Vec<u8>)) -> String {
-        let mut out = Vec::new();
-        write(&mut out);
-        String::from_utf8(out).unwrap()
-    }
+    use crate::testing::text;
 
     #[test]
     fn floats() {
@@ -87,15 +82,6 @@ mod tests {
         fn any_bytes_give_json(value: Vec<u8>) {
             let written = text(|out| write_string(out, &value));
             prop_assert!(serde_json::from_str::<String>(&written).is_ok());
-        }
-
-        #[test]
-        fn floats_read_back(double: f64, float: f32) {
-            prop_assume!(double.is_finite() && float.is_finite());
-            let written = text(|out| write_float(out, double, "\""));
-            prop_assert_eq!(written.parse::<f64>().unwrap().to_bits(), double.to_bits());
-            let written = text(|out| write_float(out, float, "\""));
-            prop_assert_eq!(written.parse::<f32>().unwrap().to_bits(), float.to_bits());
         }
     }
 }

@@ -15,7 +15,7 @@ use libra_proto::types::{Epoch, JobId, NodeId};
 
 use crate::store::{ReplicaRegistry, names};
 use crate::testing::nodes::{LONG_TIMEOUT, TestNode, impatient_nodes, nodes, until};
-use crate::testing::{JOB, Response, append, batch, columns, completed, schema};
+use crate::testing::{JOB, Response, append, completed, equal_batches};
 
 const ONE: Epoch = Epoch(1);
 const TWO: Epoch = Epoch(2);
@@ -23,9 +23,7 @@ const TWO: Epoch = Epoch(2);
 const LONG: u64 = 30_000;
 
 fn responses(batches: u64, rows: u64) -> Vec<Response> {
-    let mut parts = vec![schema(columns())];
-    parts.extend((0..batches).map(|number| batch(number * rows, rows, None)));
-    completed(parts)
+    completed(equal_batches(batches, rows))
 }
 
 fn on(nodes: &[u64], fresh: bool) -> ReplicationOptions {
@@ -43,6 +41,19 @@ async fn open(
 ) -> Box<dyn ResultWriter> {
     let opened = node.store.replicated_writer(JOB, epoch, copying).await;
     opened.unwrap()
+}
+
+/// Begins a result in the first epoch, with copies on these nodes.
+async fn begin(node: &TestNode, nodes: &[u64], responses: &[Response]) -> Box<dyn ResultWriter> {
+    let mut writer = open(node, ONE, &on(nodes, true)).await;
+    append(&mut *writer, responses).await;
+    writer
+}
+
+#[track_caller]
+fn assert_short_wait(begun: Instant) {
+    let waited = begun.elapsed();
+    assert!(waited < Duration::from_millis(2_500), "{waited:?}");
 }
 
 /// Stores the start of a result on this node alone.
@@ -72,8 +83,7 @@ fn file_id(manifest: &ResultManifest) -> FileId {
 /// epoch.
 async fn undisturbed(responses: &[Response]) -> Vec<u8> {
     let (_, alone) = nodes(1).await;
-    let mut writer = open(&alone[0], ONE, &on(&[], true)).await;
-    append(&mut *writer, responses).await;
+    let mut writer = begin(&alone[0], &[], responses).await;
     writer.seal().await.unwrap();
     bytes(&alone[0], ONE).split_off(32)
 }
@@ -82,8 +92,7 @@ async fn undisturbed(responses: &[Response]) -> Vec<u8> {
 async fn copies_are_the_same_and_listed() {
     for (batches, rows) in [(1, 3), (20, LONG)] {
         let (_, nodes) = nodes(3).await;
-        let mut writer = open(&nodes[0], ONE, &on(&[1, 2, 3], true)).await;
-        append(&mut *writer, &responses(batches, rows)).await;
+        let mut writer = begin(&nodes[0], &[1, 2, 3], &responses(batches, rows)).await;
         writer.sync().await.unwrap();
         let manifest = writer.seal().await.unwrap();
         assert_eq!(holders(&manifest), [1, 2, 3]);
@@ -135,8 +144,7 @@ async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
         }
         let notes = Notes::default();
         nodes[0].store.set_replica_registry(Arc::new(notes.clone()));
-        let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
-        append(&mut *writer, &responses[..10]).await;
+        let mut writer = begin(&nodes[0], &[1, 2], &responses[..10]).await;
         nodes[1].link.kill();
         append(&mut *writer, &responses[10..]).await;
         let manifest = writer.seal().await.unwrap();
@@ -154,18 +162,13 @@ async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
 async fn a_copy_that_is_too_slow_holds_nobody_up() {
     let (_, nodes) = impatient_nodes(3).await;
     let responses = responses(20, LONG);
-    let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
-    append(&mut *writer, &responses[..5]).await;
+    let mut writer = begin(&nodes[0], &[1, 2], &responses[..5]).await;
     writer.sync().await.unwrap();
     nodes[1].link.freeze(true);
     let begun = Instant::now();
     append(&mut *writer, &responses[5..]).await;
     let manifest = writer.seal().await.unwrap();
-    assert!(
-        begun.elapsed() < Duration::from_millis(2_500),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert_short_wait(begun);
     assert_eq!(holders(&manifest), [1, 3]);
 
     // From the start, both other nodes do not answer, and the result is small.
@@ -179,11 +182,7 @@ async fn a_copy_that_is_too_slow_holds_nobody_up() {
     append(&mut *writer, &self::responses(1, 3)).await;
     let begun = Instant::now();
     let manifest = writer.seal().await.unwrap();
-    assert!(
-        begun.elapsed() < Duration::from_millis(2_500),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert_short_wait(begun);
     assert_eq!(holders(&manifest), [1]);
 }
 
@@ -206,8 +205,7 @@ async fn a_copy_that_is_lost_at_the_end_is_replaced_in_time() {
 async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
     let (_, nodes) = nodes(3).await;
     let responses = responses(10, LONG);
-    let mut old = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
-    append(&mut *old, &responses[..4]).await;
+    let mut old = begin(&nodes[0], &[1, 2], &responses[..4]).await;
     old.sync().await.unwrap();
     let before = bytes(&nodes[1], ONE);
     let mut new = open(&nodes[1], TWO, &on(&[2, 3], false)).await;
@@ -246,8 +244,7 @@ async fn a_writer_of_an_older_epoch_is_refused_everywhere() {
 #[tokio::test]
 async fn bytes_are_taken_only_where_they_belong() {
     let (_, nodes) = nodes(2).await;
-    let mut writer = open(&nodes[0], ONE, &on(&[1], true)).await;
-    append(&mut *writer, &responses(3, 100)).await;
+    let mut writer = begin(&nodes[0], &[1], &responses(3, 100)).await;
     writer.seal().await.unwrap();
     let whole = bytes(&nodes[0], ONE);
     let (mut copy, copied) = nodes[1].store.receive(JOB, ONE).await.unwrap();
@@ -301,8 +298,7 @@ async fn a_new_owner_resumes_after_any_response() {
     for died_after in 0..=responses.len() {
         for synced in [false, true] {
             let (directory, mut nodes) = nodes(3).await;
-            let mut writer = open(&nodes[0], ONE, &on(&[1, 2], true)).await;
-            append(&mut *writer, &responses[..died_after]).await;
+            let mut writer = begin(&nodes[0], &[1, 2], &responses[..died_after]).await;
             if synced {
                 writer.sync().await.unwrap();
             }
@@ -394,11 +390,7 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
     let begun = Instant::now();
     let writer = open(&nodes[0], Epoch(4), &on(&[1, 2, 3], false)).await;
     assert_eq!(writer.stored().rows, 10);
-    assert!(
-        begun.elapsed() < Duration::from_millis(2_500),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert_short_wait(begun);
     drop(writer);
 
     // The answer of a node that comes back in time is used.
@@ -439,8 +431,7 @@ async fn a_takeover_fails_without_room_for_the_copy() {
 #[tokio::test]
 async fn one_more_node_becomes_a_holder() {
     let (_, nodes) = nodes(3).await;
-    let mut writer = open(&nodes[0], ONE, &on(&[1], true)).await;
-    append(&mut *writer, &responses(10, LONG)).await;
+    let mut writer = begin(&nodes[0], &[1], &responses(10, LONG)).await;
     let manifest = writer.seal().await.unwrap();
     let limit = Duration::from_secs(5);
     let file = file_id(&manifest);

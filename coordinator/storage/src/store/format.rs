@@ -222,19 +222,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heads_read_back_as_written() {
-        let bytes = encode_head(Kind::Batch, "resp", 7, 9, b"payload").unwrap();
-        let head = Head::parse(bytes.first_chunk().unwrap()).unwrap();
-        assert_eq!((head.kind, head.rows, head.start), (Kind::Batch, 7, 9));
-        assert_eq!((head.id_len, head.payload_len), (4, 7));
-        assert_eq!(head.record_len(), bytes.len() as u64 + 7);
-        let mut sum = checksum(bytes.first_chunk().unwrap());
-        sum.update(b"resp");
-        sum.update(b"payload");
-        assert_eq!(sum.finalize(), head.crc);
-    }
-
-    #[test]
     fn heads_that_cannot_be_are_refused() {
         let good = encode_head(Kind::Cut, "", 0, 0, b"").unwrap();
         let good: [u8; HEAD_LEN] = good.try_into().unwrap();

@@ -19,7 +19,7 @@ use libra_proto::spark::data_type::{self, Kind, StructField};
 use libra_proto::types::{Epoch, JobId, NodeId};
 use prost::Message;
 
-use super::{Limits, ResultReader, ResultStore, StoreOptions};
+use super::{Limits, LineFormat, RenderOptions, ResultReader, ResultStore, StoreOptions};
 
 pub(crate) const JOB: JobId = JobId(7);
 pub(crate) const EPOCH: Epoch = Epoch(3);
@@ -35,6 +35,17 @@ pub(crate) fn spark(kind: Kind) -> DataType {
 
 pub(crate) fn long() -> Kind {
     Kind::Long(data_type::Long {})
+}
+
+pub(crate) fn int() -> Kind {
+    Kind::Integer(data_type::Integer {})
+}
+
+pub(crate) fn array_of(kind: Kind) -> Kind {
+    Kind::Array(data_type::Array {
+        element_type: spark(kind).to_nested(),
+        contains_null: true,
+    })
 }
 
 pub(crate) fn string() -> Kind {
@@ -100,6 +111,13 @@ pub(crate) fn batch(first: u64, rows: u64, compression: Option<CompressionType>)
     }
 }
 
+/// A schema, and batches of equal size.
+pub(crate) fn equal_batches(batches: u64, rows: u64) -> Vec<ResultPart> {
+    let mut parts = vec![schema(columns())];
+    parts.extend((0..batches).map(|number| batch(number * rows, rows, None)));
+    parts
+}
+
 /// Splits a batch into pieces of `length` bytes, as Spark does if a batch is too large for one response.
 pub(crate) fn in_pieces(batch: ResultPart, length: usize) -> Vec<ResultPart> {
     let ResultPart::Batch {
@@ -132,14 +150,17 @@ pub(crate) fn name(row: u64) -> Option<String> {
 
 /// Opens a result store in this folder.
 pub(crate) async fn store(dir: &Path, limits: Limits) -> ResultStore {
-    let options = StoreOptions {
+    ResultStore::open(store_options(dir, limits)).await.unwrap()
+}
+
+pub(crate) fn store_options(dir: &Path, limits: Limits) -> StoreOptions {
+    StoreOptions {
         dir: dir.join("results"),
         node_id: NodeId(1),
         store_uuid: "uuid".to_owned(),
         inline_bytes: 0,
         limits,
-    };
-    ResultStore::open(options).await.unwrap()
+    }
 }
 
 /// Stores these parts, followed by the end, as the result of [`JOB`]. Returns the manifest.
@@ -178,4 +199,23 @@ pub(crate) async fn append(writer: &mut dyn ResultWriter, responses: &[Response]
 pub(crate) async fn arrow(reader: &ResultReader) -> Bytes {
     let chunks: Vec<Bytes> = reader.arrow_stream().try_collect().await.unwrap();
     chunks.concat().into()
+}
+
+pub(crate) async fn csv(reader: &ResultReader, offset: u64, limit: Option<u64>) -> String {
+    let stream = reader.lines(LineFormat::Csv, offset, limit);
+    let chunks: Vec<Bytes> = stream.try_collect().await.unwrap();
+    String::from_utf8(chunks.concat()).unwrap()
+}
+
+/// The rows of a page as JSON.
+pub(crate) async fn json_rows(reader: &ResultReader, offset: u64, limit: u64) -> String {
+    let page = reader.page(offset, limit, RenderOptions::default()).await;
+    page.unwrap().rows.get().to_owned()
+}
+
+/// What a renderer writes.
+pub(crate) fn text(write: impl FnOnce(&mut Vec<u8>)) -> String {
+    let mut out = Vec::new();
+    write(&mut out);
+    String::from_utf8(out).unwrap()
 }

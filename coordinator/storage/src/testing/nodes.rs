@@ -88,11 +88,9 @@ impl TestNode {
     ) -> Self {
         let id = NodeId(id);
         let options = StoreOptions {
-            dir: dir.path().join("results"),
             node_id: id,
             store_uuid: format!("uuid-{id}"),
-            inline_bytes: 0,
-            limits: super::UNLIMITED,
+            ..super::store_options(dir.path(), super::UNLIMITED)
         };
         let store = ResultStore::open(options).await.unwrap();
         let peer_identity = PeerIdentity {
@@ -174,10 +172,7 @@ enum State {
 /// A proxy in front of a node's server.
 pub(crate) struct Link {
     pub address: String,
-    state: watch::Sender<State>,
-    accepted: Arc<AtomicU64>,
-    sent: Arc<AtomicU64>,
-    dies_after: Arc<AtomicU64>,
+    proxy: Arc<Proxy>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -185,77 +180,70 @@ impl Link {
     async fn to(server: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let state = watch::Sender::new(State::Flows);
-        let accepted = Arc::new(AtomicU64::new(0));
-        let sent = Arc::new(AtomicU64::new(0));
-        let dies_after = Arc::new(AtomicU64::new(u64::MAX));
-        let proxy = Proxy {
-            state: state.clone(),
-            accepted: Arc::clone(&accepted),
-            sent: Arc::clone(&sent),
-            dies_after: Arc::clone(&dies_after),
-        };
-        let task = tokio::spawn(proxy.carry(listener, server));
+        let proxy = Arc::new(Proxy {
+            state: watch::Sender::new(State::Flows),
+            accepted: AtomicU64::new(0),
+            sent: AtomicU64::new(0),
+            dies_after: AtomicU64::new(u64::MAX),
+        });
+        let task = tokio::spawn(Arc::clone(&proxy).carry(listener, server));
         Self {
             address,
-            state,
-            accepted,
-            sent,
-            dies_after,
+            proxy,
             _task: AbortOnDropHandle::new(task),
         }
     }
 
     /// Closes all connections and refuses new ones.
     pub(crate) fn kill(&self) {
-        self.state.send_replace(State::Dead);
+        self.proxy.state.send_replace(State::Dead);
     }
 
     /// Closes all connections after the server has sent this many more bytes.
     pub(crate) fn die_after(&self, bytes: u64) {
         let at = self.sent() + bytes;
-        self.dies_after.store(at, Ordering::SeqCst);
+        self.proxy.dies_after.store(at, Ordering::SeqCst);
     }
 
     pub(crate) fn is_dead(&self) -> bool {
-        *self.state.borrow() == State::Dead
+        *self.proxy.state.borrow() == State::Dead
     }
 
     /// `true` = stops all traffic in both directions, without closing connections. `false` = closes the connections
     /// and accepts new ones.
     pub(crate) fn freeze(&self, frozen: bool) {
-        self.state
+        self.proxy
+            .state
             .send_replace(if frozen { State::Frozen } else { State::Flows });
     }
 
     /// Closes all current connections. New ones are accepted.
     pub(crate) async fn break_off(&self) {
-        self.state.send_replace(State::Dead);
+        self.proxy.state.send_replace(State::Dead);
         tokio::task::yield_now().await;
-        self.state.send_replace(State::Flows);
+        self.proxy.state.send_replace(State::Flows);
     }
 
     /// Number of accepted connections.
     pub(crate) fn accepted(&self) -> u64 {
-        self.accepted.load(Ordering::SeqCst)
+        self.proxy.accepted.load(Ordering::SeqCst)
     }
 
     /// Number of bytes that the server has sent.
     pub(crate) fn sent(&self) -> u64 {
-        self.sent.load(Ordering::SeqCst)
+        self.proxy.sent.load(Ordering::SeqCst)
     }
 }
 
-#[derive(Clone)]
 struct Proxy {
     state: watch::Sender<State>,
-    accepted: Arc<AtomicU64>,
-    sent: Arc<AtomicU64>,
-    dies_after: Arc<AtomicU64>,
+    accepted: AtomicU64,
+    sent: AtomicU64,
+    dies_after: AtomicU64,
 }
 
 impl Proxy {
-    async fn carry(self, listener: TcpListener, server: String) {
+    async fn carry(self: Arc<Self>, listener: TcpListener, server: String) {
         let mut state = self.state.subscribe();
         let mut connections = JoinSet::new();
         loop {
@@ -278,7 +266,7 @@ impl Proxy {
         }
     }
 
-    async fn connection(self, client: TcpStream, server: String) {
+    async fn connection(self: Arc<Self>, client: TcpStream, server: String) {
         let server = TcpStream::connect(server).await.unwrap();
         let (mut from_client, mut to_client) = client.into_split();
         let (mut from_server, mut to_server) = server.into_split();

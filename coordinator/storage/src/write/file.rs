@@ -525,23 +525,12 @@ fn check_unfinished_write(target: &Target, stop: &Stop, tail: u64) -> Result<(),
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{JOB, UNLIMITED};
 
     #[test]
     fn after_a_failed_write_nothing_more_is_taken() {
         let dir = tempfile::tempdir().unwrap();
-        let limits = Limits {
-            max_rows: 10,
-            max_bytes: 10,
-        };
-        let target = Target {
-            path: dir.path().join("x").join("file"),
-            job: JobId(1),
-            epoch: Epoch(1),
-            limits,
-            max_inline_bytes: 0,
-            passes_rest: false,
-            pages: Arc::default(),
-        };
+        let target = crate::write::tests::target(dir.path(), UNLIMITED);
         let Some(mut file) = ResultFile::open(target.clone()).unwrap() else {
             panic!("busy");
         };
@@ -550,7 +539,7 @@ mod tests {
         assert!(file.can_buffer("a", &ResultPart::Complete));
         file.append("a", &ResultPart::Complete).unwrap();
         let failed = file.sync().unwrap_err();
-        assert!(matches!(failed, StoreError::Io { job: JobId(1), .. }));
+        assert!(matches!(failed, StoreError::Io { job: JOB, .. }));
         file.file = writable;
         assert!(file.append("b", &ResultPart::Complete).is_err());
         assert!(file.sync().is_err());

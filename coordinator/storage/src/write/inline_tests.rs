@@ -10,11 +10,10 @@ use libra_proto::registry::ResultManifest;
 use libra_proto::types::{Epoch, JobId, NodeId};
 
 use super::tests::holder;
-use crate::render::RenderOptions;
 use crate::store::names;
 use crate::testing::{
-    EPOCH, JOB, Response, UNLIMITED, append, batch, columns, completed, schema, store,
-    temporary_store,
+    EPOCH, JOB, Response, UNLIMITED, append, batch, columns, completed, json_rows, schema, store,
+    store_options, temporary_store,
 };
 use crate::{Limits, ReadError, ReplicaRegistry, ResultStore, StoreOptions};
 
@@ -44,11 +43,8 @@ const INLINE: usize = 2_000;
 async fn with_room(limits: Limits) -> (tempfile::TempDir, ResultStore, Room) {
     let dir = tempfile::tempdir().unwrap();
     let options = StoreOptions {
-        dir: dir.path().join("results"),
-        node_id: NodeId(1),
-        store_uuid: "uuid".to_owned(),
         inline_bytes: INLINE,
-        limits,
+        ..store_options(dir.path(), limits)
     };
     let (store, room) = (ResultStore::open(options).await.unwrap(), Room::default());
     room.is(true);
@@ -107,8 +103,10 @@ async fn a_small_result_is_no_file_and_read_everywhere() {
     for reading in [&owner, &store(fresh.path(), UNLIMITED).await] {
         let reader = reading.reader(JOB, &manifest).await.unwrap();
         assert_eq!((reader.row_count(), reader.schema().len()), (3, 2));
-        let page = reader.page(1, 2, RenderOptions::default()).await.unwrap();
-        assert_eq!(page.rows.get(), r#"[[1,"row, \"1\""],[2,"row, \"2\""]]"#);
+        assert_eq!(
+            json_rows(&reader, 1, 2).await,
+            r#"[[1,"row, \"1\""],[2,"row, \"2\""]]"#
+        );
         assert_eq!(files(reading).await, 0);
     }
 }

@@ -6,20 +6,18 @@ use libra_actors::ports::{ResultPart, ResultStorePort, ResultWriter, StoredProgr
 use libra_proto::types::{Epoch, JobId};
 
 use super::tests::{holder, responses};
+use crate::ReadError;
 use crate::store::names;
 use crate::testing::{
-    EPOCH, JOB, Response, UNLIMITED, append, batch, columns, completed, in_pieces, schema, store,
-    temporary_store,
+    EPOCH, JOB, Response, UNLIMITED, append, batch, columns, completed, in_pieces, json_rows,
+    schema, store, temporary_store,
 };
-use crate::{ReadError, RenderOptions};
 
 #[tokio::test]
 async fn progress_is_what_is_durable() {
     let (_dir, store) = temporary_store().await;
     let mut writer = store.writer(JOB, EPOCH).await.unwrap();
-    for (id, part) in responses(&[3, 1]) {
-        writer.append(&id, part).await.unwrap();
-    }
+    append(&mut *writer, &responses(&[3, 1])).await;
     assert_eq!(writer.stored(), &StoredProgress::default());
     writer.sync().await.unwrap();
     let stored = writer.stored().clone();
@@ -27,6 +25,10 @@ async fn progress_is_what_is_durable() {
     assert_eq!((stored.rows, stored.bytes, stored.complete), (4, 21, true));
     let manifest = writer.seal().await.unwrap();
     assert_eq!(manifest.schema, b"schema");
+    assert_eq!(
+        (manifest.rows, manifest.bytes, manifest.batches),
+        (4, 21, 2)
+    );
     assert_eq!(manifest.holders, [holder()]);
     assert_eq!(writer.seal().await.unwrap(), manifest, "sealed again");
     drop(writer);
@@ -168,7 +170,6 @@ async fn the_next_owner_goes_on_in_the_middle_of_a_batchs_pieces() {
         store.remove(JOB).await.unwrap();
         let mut first = store.writer(JOB, Epoch(1)).await.unwrap();
         append_all(&mut *first, &responses[..stop]).await;
-        first.sync().await.unwrap();
         drop(first);
         let mut next = store.writer(JOB, Epoch(2)).await.unwrap();
         let stored = next.stored().clone();
@@ -180,8 +181,10 @@ async fn the_next_owner_goes_on_in_the_middle_of_a_batchs_pieces() {
         let manifest = next.seal().await.unwrap();
         let reader = store.reader(JOB, &manifest).await.unwrap();
         assert_eq!(reader.row_count(), 1_000);
-        let page = reader.page(998, 9, RenderOptions::default()).await.unwrap();
-        assert_eq!(page.rows.get(), r#"[[998,"row, \"998\""],[999,null]]"#);
+        assert_eq!(
+            json_rows(&reader, 998, 9).await,
+            r#"[[998,"row, \"998\""],[999,null]]"#
+        );
     }
     store.remove(JOB).await.unwrap();
     let mut writer = store.writer(JOB, Epoch(3)).await.unwrap();

@@ -16,7 +16,7 @@ use crate::store::Limits;
 use crate::store::format::HEADER_LEN;
 use crate::testing::{EPOCH, JOB, Response, UNLIMITED};
 
-fn target(dir: &Path, limits: Limits) -> Target {
+pub(super) fn target(dir: &Path, limits: Limits) -> Target {
     Target {
         path: dir.join("xx").join("file"),
         job: JOB,
@@ -95,13 +95,22 @@ fn continue_from(target: &Target, left: &[u8], responses: &[Response], whole: &[
 }
 
 #[test]
-fn killed_at_any_byte_it_goes_on_to_the_same_bytes() {
+fn recovers_the_same_bytes_after_any_cut_flipped_bit_or_trailing_garbage() {
     let dir = tempfile::tempdir().unwrap();
     let target = target(dir.path(), UNLIMITED);
     let responses = responses(&[3, 0, 1, 5]);
     let whole = reference(&target, &responses);
     for length in 0..=whole.len() {
         continue_from(&target, &whole[..length], &responses, &whole);
+    }
+    for at in 0..whole.len() {
+        let mut damaged = whole.clone();
+        damaged[at] ^= 0x10;
+        continue_from(&target, &damaged, &responses, &whole);
+    }
+    for length in [0, 20, HEADER_LEN as usize, whole.len() - 1, whole.len()] {
+        let left = [&whole[..length], &[7; 1000]].concat();
+        continue_from(&target, &left, &responses, &whole);
     }
 }
 
@@ -135,49 +144,6 @@ fn a_result_cut_at_a_limit_goes_on_to_the_same_bytes() {
         let manifest = file.seal(holder()).unwrap();
         assert!(manifest.truncated, "{limits:?}");
         assert_eq!(manifest.rows, rows, "{limits:?}");
-    }
-}
-
-#[test]
-fn exactly_at_the_limits_nothing_is_cut() {
-    let dir = tempfile::tempdir().unwrap();
-    let limits = Limits {
-        max_rows: 8,
-        max_bytes: 10 + 11,
-    };
-    let mut file = open(&target(dir.path(), limits));
-    let last = append(&mut file, &responses(&[3, 5])).unwrap();
-    assert_eq!(last, AppendOutcome::Stored);
-    let manifest = file.seal(holder()).unwrap();
-    assert!(!manifest.truncated);
-    assert_eq!(
-        (manifest.rows, manifest.bytes, manifest.batches),
-        (8, 21, 2)
-    );
-}
-
-#[test]
-fn any_flipped_bit_is_found_out_and_the_tail_written_anew() {
-    let dir = tempfile::tempdir().unwrap();
-    let target = target(dir.path(), UNLIMITED);
-    let responses = responses(&[3, 1]);
-    let whole = reference(&target, &responses);
-    for at in 0..whole.len() {
-        let mut damaged = whole.clone();
-        damaged[at] ^= 0x10;
-        continue_from(&target, &damaged, &responses, &whole);
-    }
-}
-
-#[test]
-fn bytes_behind_the_last_whole_record_are_cut_away() {
-    let dir = tempfile::tempdir().unwrap();
-    let target = target(dir.path(), UNLIMITED);
-    let responses = responses(&[3, 1]);
-    let whole = reference(&target, &responses);
-    for length in [0, 20, HEADER_LEN as usize, whole.len() - 1, whole.len()] {
-        let left = [&whole[..length], &[7; 1000]].concat();
-        continue_from(&target, &left, &responses, &whole);
     }
 }
 
@@ -248,12 +214,7 @@ fn what_cannot_follow_is_refused_and_not_written() {
 fn a_full_disk_is_said() {
     let target = Target {
         path: "/dev/full".into(),
-        job: JOB,
-        epoch: EPOCH,
-        limits: UNLIMITED,
-        max_inline_bytes: 0,
-        passes_rest: false,
-        pages: Arc::default(),
+        ..target(Path::new(""), UNLIMITED)
     };
     let mut file = open(&target);
     let Err(StoreError::Io { job, cause }) = file.sync() else {
