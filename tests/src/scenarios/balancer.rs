@@ -18,7 +18,7 @@ struct Wanted {
 }
 
 #[derive(Default)]
-pub(super) struct Balancer {
+pub struct Balancer {
     /// The port of each node, in the order of their ids from 1.
     ports: Vec<u16>,
     /// The node that new connections go to.
@@ -32,7 +32,7 @@ pub(super) struct Balancer {
 
 impl Balancer {
     /// Listens on the returned address until the runtime ends.
-    pub(super) async fn start(ports: Vec<u16>) -> Result<(Arc<Self>, SocketAddr)> {
+    pub async fn start(ports: Vec<u16>) -> Result<(Arc<Self>, SocketAddr)> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let balancer = Arc::new(Self {
@@ -45,7 +45,7 @@ impl Balancer {
     }
 
     /// Sends new connections to the node after this one.
-    pub(super) fn avoid(&self, id: u64) {
+    pub fn avoid(&self, id: u64) {
         self.target
             .store(id % self.ports.len() as u64 + 1, Ordering::Relaxed);
     }

@@ -5,7 +5,7 @@
 //!
 //! **Invariant:** only the report decides the verdict. A scenario that ends with an error does not pass.
 
-mod balancer;
+pub mod balancer;
 pub mod batches;
 mod cluster;
 mod commits;

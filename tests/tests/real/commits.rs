@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use libra_tests::Write;
 use libra_tests::dice::seed;
-use libra_tests::harness::{Libra, Marker, SharedSpark, State, Submit, sleep_for};
+use libra_tests::harness::{Marker, State, sleep_for};
 use libra_tests::scene::succeeded;
 
+use crate::common::{TIME_LIMIT, begin, coordinator, run, try_run};
 use crate::compare::passes;
 
-const TIME_LIMIT: Duration = Duration::from_secs(120);
 /// Spark plans an INSERT of this many literal values for a second or two.
 const ROWS: u64 = 20_000;
 
@@ -27,9 +27,9 @@ async fn long_real_failed_commits_on_local_files_and_hdfs_report_what_they_wrote
 /// The cancels come while Spark parses, plans or runs. The scenario `lake` has those at each step of a commit.
 #[tokio::test]
 async fn real_a_write_that_is_cancelled_early_has_no_rows() -> Result<()> {
-    let node = Libra::on(&SharedSpark::find()?.address).start().await?;
+    let (_, node) = coordinator().await?;
     let api = &node.api;
-    let run = async |sql: String| api.run("default", &Submit::sql(sql), TIME_LIMIT).await;
+
     let values = Vec::from_iter((0..ROWS).map(|id| format!("({id})"))).join(",");
     let insert = format!("INSERT INTO $table VALUES {values}");
     let create_as = format!("CREATE TABLE $table USING parquet AS SELECT id FROM range({ROWS})");
@@ -44,10 +44,13 @@ async fn real_a_write_that_is_cancelled_early_has_no_rows() -> Result<()> {
     ] {
         let table = format!("cancelled_{}", Marker::new());
         if *sql == insert {
-            succeeded(&run(format!("CREATE TABLE {table} (id BIGINT) USING parquet")).await?)?;
+            run(
+                api,
+                &format!("CREATE TABLE {table} (id BIGINT) USING parquet"),
+            )
+            .await?;
         }
-        let submit = Submit::sql(sql.replace("$table", &table));
-        let job = api.submit("default", &submit).await?.job_id;
+        let job = begin(api, &sql.replace("$table", &table)).await?;
         if let Some(ms) = cancel_after_ms {
             sleep_for(Duration::from_millis(ms)).await;
             api.cancel("default", &job).await?;
@@ -56,8 +59,8 @@ async fn real_a_write_that_is_cancelled_early_has_no_rows() -> Result<()> {
     }
     for (table, ended) in &writes {
         // Spark caches the list of files, and an interrupted write does not refresh it.
-        run(format!("REFRESH TABLE {table}")).await?;
-        let count = run(format!("SELECT int(count(*)) FROM {table}")).await?;
+        try_run(api, &format!("REFRESH TABLE {table}")).await?;
+        let count = try_run(api, &format!("SELECT int(count(*)) FROM {table}")).await?;
         let written = if count.error_class() == Some("TABLE_OR_VIEW_NOT_FOUND") {
             0
         } else {
@@ -75,7 +78,7 @@ async fn real_a_write_that_is_cancelled_early_has_no_rows() -> Result<()> {
             write.state != State::Failed || write.is_unknown(),
             "{write:?}"
         );
-        succeeded(&run(format!("DROP TABLE IF EXISTS {table}")).await?)?;
+        run(api, &format!("DROP TABLE IF EXISTS {table}")).await?;
     }
     let count = |state| writes.iter().filter(|it| it.1.state == state).count();
     ensure!(count(State::Cancelled) > 0, "no cancel came in time");

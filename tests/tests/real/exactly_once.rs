@@ -1,11 +1,9 @@
 //! A single node is killed while it stores a result of a real Spark.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Libra, SharedSpark, State, Submit, bytes_below, until};
+use libra_tests::harness::{bytes_below, until};
 
-const TIME_LIMIT: Duration = Duration::from_secs(120);
+use crate::common::{TIME_LIMIT, begin, coordinator, finish, run};
 
 /// 100 000 rows of about 1 KB in 40 partitions, always the same bytes.
 const HUNDRED_MEGABYTES: &str = "SELECT id, repeat(sha2(cast(id AS string), 256), 16) AS text \
@@ -13,22 +11,13 @@ const HUNDRED_MEGABYTES: &str = "SELECT id, repeat(sha2(cast(id AS string), 256)
 
 #[tokio::test]
 async fn real_a_partly_stored_result_has_the_same_bytes_after_a_restart() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let mut libra = Libra::on(&spark.address).start().await?;
-    let calm = libra
-        .api
-        .run("default", &Submit::sql(HUNDRED_MEGABYTES), TIME_LIMIT)
-        .await?;
-    assert_eq!(calm.state, State::Succeeded, "{:?}", calm.error);
+    let (_, mut libra) = coordinator().await?;
+    let calm = run(&libra.api, HUNDRED_MEGABYTES).await?;
     let wanted = libra.api.arrow(&calm.job_id).await?;
     ensure!(wanted.len() > 100_000_000, "only {} bytes", wanted.len());
 
     let before = bytes_below(&libra.data_dir());
-    let job = libra
-        .api
-        .submit("default", &Submit::sql(HUNDRED_MEGABYTES))
-        .await?
-        .job_id;
+    let job = begin(&libra.api, HUNDRED_MEGABYTES).await?;
     until("a part of the result", TIME_LIMIT, || {
         let part = bytes_below(&libra.data_dir()).saturating_sub(before);
         async move { Ok(part > 10_000_000) }
@@ -42,8 +31,7 @@ async fn real_a_partly_stored_result_has_the_same_bytes_after_a_restart() -> Res
     );
     libra.start().await?;
 
-    let ended = libra.api.ended(&job, TIME_LIMIT).await?;
-    assert_eq!(ended.state, State::Succeeded, "{:?}", ended.error);
+    finish(&libra.api, &job).await?;
     assert!(libra.api.arrow(&job).await? == wanted, "the bytes differ");
     Ok(())
 }

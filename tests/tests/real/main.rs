@@ -4,6 +4,7 @@ mod batches;
 mod browser;
 mod catalog;
 mod commits;
+mod common;
 mod compare;
 mod connect;
 mod exactly_once;

@@ -1,18 +1,16 @@
 //! Pools on a real Spark: Spark's scheduler runs each statement in the statement's pool, and gives each pool its share.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_tests::harness::{Api, Libra, Marker, SharedSpark, SparkServer, State, Submit, until};
+use libra_tests::harness::{Api, Libra, Marker, SharedSpark, SparkServer, Submit, until};
 use libra_tests::scene::{repeats, succeeded};
-use reqwest::Method;
 use serde_json::json;
 
+use crate::common::{TIME_LIMIT, coordinator, put_pool, run, sql_of, try_run};
+
 const POOLS: [&str; 3] = ["high-priority", "interactive", "low-priority"];
-/// Time limit for three statements, even on a busy machine.
-const TIME_LIMIT: Duration = Duration::from_secs(120);
 /// The three statements overlap, so that a pool could leak from one to another.
 const SLEEP_MS: u64 = 3_000;
 
@@ -31,22 +29,18 @@ const SETTERS: [&str; 8] = [
 
 /// Checks that Spark refuses these settings, even after a session has allowed changes of Spark's core settings.
 async fn check_setters_are_refused(api: &Api) -> Result<()> {
-    let allow = Submit::sql("SET spark.sql.legacy.setCommandRejectsSparkCoreConfs=false");
-    assert_eq!(
-        api.run("default", &allow, TIME_LIMIT).await?.state,
-        State::Succeeded
-    );
+    run(
+        api,
+        "SET spark.sql.legacy.setCommandRejectsSparkCoreConfs=false",
+    )
+    .await?;
     for sql in SETTERS {
-        let ended = api.run("default", &Submit::sql(sql), TIME_LIMIT).await?;
+        let ended = try_run(api, sql).await?;
         let class = ended.error_class();
         assert_eq!(class, Some("CANNOT_MODIFY_STATIC_CONFIG"), "{sql}");
     }
     // RESET restores the settings of the server, which include a pool.
-    let reset = api
-        .run("default", &Submit::sql("RESET"), TIME_LIMIT)
-        .await?;
-    assert_eq!(reset.state, State::Succeeded);
-    Ok(())
+    run(api, "RESET").await.map(drop)
 }
 
 #[tokio::test]
@@ -89,12 +83,7 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
         .await?;
     let (rest, libra) = (spark.rest()?, Libra::on(&spark.address()).start().await?);
     let api = &libra.api;
-    let put = async |pool: &str, weight: u32, min_share: u32| {
-        let body = json!({"weight": weight, "minShare": min_share, "schedulingMode": "FAIR"});
-        let request = api.request(Method::PUT, &format!("pools/{pool}"));
-        let reply = api.send(request.json(&body)).await?;
-        reply.expect(&[200, 201]).map(drop)
-    };
+
     let until_cores = async |what: &str, heavy: u64, light: u64| {
         until(what, TIME_LIMIT, || async {
             Ok(rest.running_tasks("heavy").await? == heavy
@@ -102,8 +91,8 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
         })
         .await
     };
-    put("heavy", 3, 0).await?;
-    put("light", 1, 0).await?;
+    put_pool(api, "heavy", "weight", 3).await?;
+    put_pool(api, "light", "weight", 1).await?;
 
     api.submit("default", &Submit::sql(WIDE).pool("light"))
         .await?;
@@ -111,28 +100,24 @@ async fn real_pools_share_sparks_cores_by_weight_and_min_share() -> Result<()> {
     api.submit("default", &Submit::sql(WIDE).pool("heavy"))
         .await?;
     until_cores("the cores to be shared by weight", 6, 2).await?;
-    put("light", 1, 5).await?;
+    put_pool(api, "light", "minShare", 5).await?;
     until_cores("minShare to count before the weight", 3, 5).await
 }
 
 /// Two users read the same view of a shared session at the same time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_each_user_sees_their_own_rows_through_one_view() -> Result<()> {
-    let libra = Libra::on(&SharedSpark::find()?.address).start().await?;
+    let (_, libra) = coordinator().await?;
     let view = "CREATE OR REPLACE TEMPORARY VIEW mine AS SELECT * FROM VALUES ('alice', 1), ('bob', 2), \
                 ('alice', 3) AS t(owner, number) WHERE owner = current_user()";
-    let made = libra
-        .api
-        .run("default", &Submit::sql(view), TIME_LIMIT)
-        .await?;
-    ensure!(made.state == State::Succeeded, "{:?}", made.error);
+    run(&libra.api, view).await?;
     let reads = |user: &'static str, wanted: serde_json::Value| {
         let api = libra.api.clone();
         async move {
-            let select = Submit {
-                user: Some(user.to_owned()),
-                ..Submit::sql("SELECT owner, number, session_user() FROM mine ORDER BY number")
-            };
+            let select = sql_of(
+                user,
+                "SELECT owner, number, session_user() FROM mine ORDER BY number",
+            );
             for _ in 0..repeats(10)? {
                 let read = api.run("default", &select, TIME_LIMIT).await?;
                 ensure!(json!(read.rows()) == wanted, "{user}: {:?}", read.rows());

@@ -5,26 +5,19 @@
 
 use anyhow::{Result, ensure};
 use libra_api::Profile;
-use libra_tests::harness::{Api, Libra, Marker, SharedSpark, Statement, Submit, until_some};
-use libra_tests::scene::{TIME_LIMIT, succeeded};
+use libra_tests::harness::{Api, Marker, until_some};
+use libra_tests::scene::TIME_LIMIT;
+
+use crate::common::{coordinator, finish, run, sql_of};
 
 /// Half of the rows have the same customer.
 const ROWS: u64 = 12_000;
 const SAME: u64 = 6_000;
 
-async fn run(api: &Api, user: &str, code: String) -> Result<Statement> {
-    let submit = Submit {
-        user: Some(user.to_owned()),
-        ..Submit::sql(code)
-    };
-    let ended = api.run("default", &submit, TIME_LIMIT).await?;
-    succeeded(&ended)?;
-    Ok(ended)
-}
-
 /// Runs a query, and waits until Spark has counted the rows of an operator that returns `rows` of them.
 async fn explain(api: &Api, user: &str, query: String, rows: u64) -> Result<Profile> {
-    let job = run(api, user, query).await?.job_id;
+    let job = api.submit("default", &sql_of(user, &query)).await?.job_id;
+    finish(api, &job).await?;
     until_some("Spark to count the rows", TIME_LIMIT, || async {
         let profile = api.get(&format!("statements/{job}/profile")).await?;
         let profile: Profile = profile.json(&[200])?;
@@ -37,22 +30,16 @@ async fn explain(api: &Api, user: &str, query: String, rows: u64) -> Result<Prof
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_a_join_with_one_frequent_value_is_explained() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.address).start().await?;
+    let (_, libra) = coordinator().await?;
     let (api, shop) = (&libra.api, format!("shop_{}", Marker::new()));
-    run(api, "ann", format!("CREATE SCHEMA {shop}")).await?;
+    run(api, &format!("CREATE SCHEMA {shop}")).await?;
     // Spark's default. The servers of tests have fewer partitions.
-    run(
-        api,
-        "ann",
-        "SET spark.sql.shuffle.partitions = 200".to_owned(),
-    )
-    .await?;
+    run(api, "SET spark.sql.shuffle.partitions = 200").await?;
     for table in ["orders", "visits"] {
         let customer = format!("if(id < {SAME}, 7, id) AS customer");
         let rows = format!("SELECT {customer} FROM range({ROWS})");
         let create = format!("CREATE TABLE {shop}.{table} USING parquet AS {rows}");
-        run(api, "ann", create).await?;
+        run(api, &create).await?;
     }
     // Spark would put all rows into one task, because they are few.
     let spread = |table: &str| {
@@ -68,7 +55,7 @@ async fn long_real_a_join_with_one_frequent_value_is_explained() -> Result<()> {
         explain(api, "ann", join, SAME * SAME + ROWS - SAME),
         explain(api, "bob", even, ROWS)
     )?;
-    run(api, "ann", format!("DROP SCHEMA {shop} CASCADE")).await?;
+    run(api, &format!("DROP SCHEMA {shop} CASCADE")).await?;
 
     let text = &join.slowest_step;
     for part in [

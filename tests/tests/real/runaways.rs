@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use libra_tests::harness::{
-    Libra, Marker, SparkServer, Standalone, State, Submit, WaitReason, until,
-};
+use libra_tests::harness::{Libra, Marker, SparkServer, Standalone, State, WaitReason, until};
+
+use crate::common::{TIME_LIMIT, finish, sql_of};
 
 /// Spark's generated code checks for an interrupt once in a thousand rows. Here that takes minutes.
 const JOIN: &str = "SELECT /*+ BROADCAST(b) */ count(*) FROM range(0, 3000, 1, 3) AS a \
@@ -16,14 +16,6 @@ const POOL: &str = "low-priority";
 const ANSWER_WITHIN: Duration = Duration::from_secs(45);
 /// Long enough to be hit by the end of its executor.
 const LONG_MS: u64 = 15_000;
-const TIME_LIMIT: Duration = Duration::from_secs(120);
-
-fn of(user: &str, submit: Submit) -> Submit {
-    Submit {
-        user: Some(user.to_owned()),
-        ..submit
-    }
-}
 
 /// Ann cancels the join, Bob waits for its cores, and Cleo's statement runs in the same executors.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -41,22 +33,19 @@ async fn long_real_a_cancelled_join_lets_others_go_on() -> Result<()> {
     let libra = Libra::on(&spark.address()).start().await?;
     let api = &libra.api;
 
-    let anns = of("ann", Submit::sql(JOIN).pool(POOL));
+    let anns = sql_of("ann", JOIN).pool(POOL);
     let anns = api.submit("default", &anns).await?;
     until("the join to take three cores", TIME_LIMIT, || async {
         Ok(rest.running_tasks(POOL).await? == 3)
     })
     .await?;
     let long = Marker::new();
-    let cleos = of(
-        "cleo",
-        Submit::sql(long.sleeping(LONG_MS)).pool("interactive"),
-    );
+    let cleos = sql_of("cleo", &long.sleeping(LONG_MS)).pool("interactive");
     let cleos = api.submit("default", &cleos).await?;
     rest.until_running(long, TIME_LIMIT).await?;
     // He asks before the join is cancelled: its executors end only seconds later.
-    let bobs = Submit::sql("SELECT count(*) FROM range(1000)");
-    let bobs = api.submit("default", &of("bob", bobs)).await?;
+    let bobs = sql_of("bob", "SELECT count(*) FROM range(1000)");
+    let bobs = api.submit("default", &bobs).await?;
 
     api.cancel("default", &anns.job_id).await?;
     until("Bob to read what he waits for", ANSWER_WITHIN, || async {
@@ -71,8 +60,7 @@ async fn long_real_a_cancelled_join_lets_others_go_on() -> Result<()> {
     let cancelled = api.ended(&anns.job_id, TIME_LIMIT).await?;
     assert_eq!(cancelled.state, State::Cancelled);
 
-    let slept = api.ended(&cleos.job_id, TIME_LIMIT).await?;
-    assert_eq!(slept.state, State::Succeeded, "{:?}", slept.error);
+    finish(api, &cleos.job_id).await?;
     until("Ann's slot to be free", TIME_LIMIT, || async {
         Ok(api.statement(&anns.job_id).await?.spark_busy.is_none())
     })

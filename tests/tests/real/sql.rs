@@ -5,102 +5,77 @@
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use libra_tests::harness::{Libra, SharedSpark, Submit, libra};
+use libra_tests::harness::{Submit, libra};
 use libra_tests::scene::TIME_LIMIT;
 use serde_json::{Value, json};
+
+use crate::common::coordinator;
 
 /// Cases that run at once.
 const CONCURRENCY: usize = 4;
 
 /// Scripts, each with the last cell of every statement's result.
-fn cases() -> Vec<(&'static str, Vec<Value>)> {
+fn cases() -> Vec<(&'static str, Value)> {
     vec![
         // Strings.
         (
             r"SELECT r'C:\in\' AS path; SELECT 2 AS two;",
-            vec![json!(r"C:\in\"), json!(2)],
+            json!([r"C:\in\", 2]),
         ),
-        (
-            r#"SELECT R"C:\;in\"; SELECT 2;"#,
-            vec![json!(r"C:\;in\"), json!(2)],
-        ),
-        (
-            r"SELECT 'it\'s; \\'; SELECT 2;",
-            vec![json!(r"it's; \"), json!(2)],
-        ),
-        (
-            r#"SELECT "a\";b"; SELECT 2;"#,
-            vec![json!(r#"a";b"#), json!(2)],
-        ),
-        ("SELECT 'a'';b'; SELECT 2;", vec![json!("a';b"), json!(2)]),
-        ("SELECT 1 AS `a``;b`; SELECT 2;", vec![json!(1), json!(2)]),
+        (r#"SELECT R"C:\;in\"; SELECT 2;"#, json!([r"C:\;in\", 2])),
+        (r"SELECT 'it\'s; \\'; SELECT 2;", json!([r"it's; \", 2])),
+        (r#"SELECT "a\";b"; SELECT 2;"#, json!([r#"a";b"#, 2])),
+        ("SELECT 'a'';b'; SELECT 2;", json!(["a';b", 2])),
+        ("SELECT 1 AS `a``;b`; SELECT 2;", json!([1, 2])),
         // Comments.
         (
             "-- no; \\\n SELECT 0;\nSELECT 1; SELECT 2 -- end",
-            vec![json!(1), json!(2)],
+            json!([1, 2]),
         ),
-        (
-            "SELECT 1 -- ;\\\r\n+ 1; SELECT 2;",
-            vec![json!(2), json!(2)],
-        ),
-        ("SELECT 1 -- ;\r+ 1; SELECT 2;", vec![json!(2), json!(2)]),
-        (
-            "SELECT /* ; /* '; */ ; */ 1; SELECT 2;",
-            vec![json!(1), json!(2)],
-        ),
-        ("SELECT /* /*+ ; */ 1; SELECT 2;", vec![json!(1), json!(2)]),
-        (
-            "SELECT /*+ REPARTITION(1) */ 1; SELECT 2;",
-            vec![json!(1), json!(2)],
-        ),
+        ("SELECT 1 -- ;\\\r\n+ 1; SELECT 2;", json!([2, 2])),
+        ("SELECT 1 -- ;\r+ 1; SELECT 2;", json!([2, 2])),
+        ("SELECT /* ; /* '; */ ; */ 1; SELECT 2;", json!([1, 2])),
+        ("SELECT /* /*+ ; */ 1; SELECT 2;", json!([1, 2])),
+        ("SELECT /*+ REPARTITION(1) */ 1; SELECT 2;", json!([1, 2])),
         (
             "SET libra.test.path=abfss://a--b; SELECT 2;",
-            vec![json!("abfss://a--b"), json!(2)],
+            json!(["abfss://a--b", 2]),
         ),
-        (
-            "SET libra.test.note=it's; SELECT 3;",
-            vec![json!("it's"), json!(3)],
-        ),
+        ("SET libra.test.note=it's; SELECT 3;", json!(["it's", 3])),
         // Spaces.
         (
             "\u{feff}SELECT 1;\r\n\u{feff}SELECT\u{a0}2;\u{3000}\r\n",
-            vec![json!(1), json!(2)],
+            json!([1, 2]),
         ),
-        (";; SELECT 1;;;", vec![json!(1)]),
+        (";; SELECT 1;;;", json!([1])),
         // Scripts.
-        (
-            "SELECT CASE WHEN true THEN 1 END; SELECT 2;",
-            vec![json!(1), json!(2)],
-        ),
-        (
-            "BEGIN SELECT 1; SELECT 3; END; SELECT 2;",
-            vec![json!(3), json!(2)],
-        ),
+        ("SELECT CASE WHEN true THEN 1 END; SELECT 2;", json!([1, 2])),
+        ("BEGIN SELECT 1; SELECT 3; END; SELECT 2;", json!([3, 2])),
         (
             "BEGIN SELECT t.end FROM VALUES (4) AS t(end); END; SELECT 2;",
-            vec![json!(4), json!(2)],
+            json!([4, 2]),
         ),
         (
             "BEGIN NOT ATOMIC DECLARE x INT DEFAULT 0; l: WHILE x < 3 DO SET x = x + 1; \
              IF x = CASE WHEN true THEN 2 END THEN LEAVE l; END IF; END WHILE l; SELECT x; END; SELECT 2;",
-            vec![json!(2), json!(2)],
+            json!([2, 2]),
         ),
         (
             "BEGIN DECLARE x INT DEFAULT 0; REPEAT SET x = x + 1; \
              UNTIL CASE x WHEN 3 THEN true ELSE false END END REPEAT; \
              CASE x WHEN 3 THEN BEGIN SELECT substring('abc' FROM CASE x WHEN 3 THEN 2 END FOR 1); END; \
              ELSE SELECT 0; END CASE; END; SELECT 2;",
-            vec![json!("b"), json!(2)],
+            json!(["b", 2]),
         ),
         (
             "BEGIN DECLARE EXIT HANDLER FOR DIVIDE_BY_ZERO BEGIN SELECT 'caught;'; END; \
              SELECT 1 / 0; END; SELECT 2;",
-            vec![json!("caught;"), json!(2)],
+            json!(["caught;", 2]),
         ),
     ]
 }
 
-async fn check(url: &str, script: &str, expected: &[Value]) -> Result<()> {
+async fn check(url: &str, script: &str, expected: &Value) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("script.sql");
     std::fs::write(&file, script)?;
@@ -108,26 +83,22 @@ async fn check(url: &str, script: &str, expected: &[Value]) -> Result<()> {
     let ended = libra(&["sql", "--url", url, "--format", "json", "--file", &file]).await?;
     let ended = ended.expect(0)?;
     let results = serde_json::Deserializer::from_str(&ended.out).into_iter::<Value>();
-    let cells: Result<Vec<Value>, _> = results
-        .map(|result| {
-            let row = result.map(|result| result["rows"][0].clone());
-            row.map(|row| {
-                row.as_array()
-                    .and_then(|row| row.last().cloned())
-                    .unwrap_or_default()
-            })
-        })
-        .collect();
-    let cells = cells?;
-    ensure!(cells == expected, "{cells:?}, not {expected:?}");
+    let mut cells = Vec::new();
+    for result in results {
+        cells.push(
+            result?["rows"][0]
+                .as_array()
+                .and_then(|row| row.last().cloned()),
+        );
+    }
+    ensure!(json!(cells) == *expected, "{cells:?}, not {expected}");
     Ok(())
 }
 
 #[tokio::test]
 async fn real_a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let coordinator = Libra::on(&spark.address).start().await?;
-    let url = coordinator.api.base();
+    let (_, node) = coordinator().await?;
+    let url = node.api.base();
     let checks = cases().into_iter().map(|(script, expected)| async move {
         let checked = check(url, script, &expected).await;
         checked.with_context(|| script.to_owned())
@@ -140,8 +111,7 @@ async fn real_a_script_is_cut_where_spark_ends_its_statements() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_values_for_markers_reach_spark_with_their_type() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let coordinator = Libra::on(&spark.address).start().await?;
+    let (_, node) = coordinator().await?;
     let typed = |kind: &str, value: &str| json!({ "type": kind, "value": value });
     // Spark keeps the scale of a decimal, and makes its precision as small as the value allows.
     for (sql, parameters, row) in [
@@ -169,13 +139,13 @@ async fn real_values_for_markers_reach_spark_with_their_type() -> Result<()> {
             parameters: Some(parameters),
             ..Submit::sql(sql)
         };
-        let ended = coordinator.api.run("default", &submit, TIME_LIMIT).await?;
+        let ended = node.api.run("default", &submit, TIME_LIMIT).await?;
         ensure!(
             ended.rows() == [row.as_array().cloned().unwrap_or_default()],
             "{sql}: {ended:?}"
         );
     }
-    let url = coordinator.api.base();
+    let url = node.api.base();
     let arguments = [
         "--url",
         url,
@@ -191,9 +161,8 @@ async fn real_values_for_markers_reach_spark_with_their_type() -> Result<()> {
 
 #[tokio::test]
 async fn real_libra_sql_draws_no_table_after_ddl() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let coordinator = Libra::on(&spark.address).start().await?;
-    let url = coordinator.api.base();
+    let (_, node) = coordinator().await?;
+    let url = node.api.base();
     // These two formats show rows while the statement still runs.
     for format in ["table", "csv"] {
         let ddl = "CREATE TEMP VIEW v AS SELECT 1; CACHE TABLE c AS SELECT reflect('java.lang.Thread', 'sleep', 1200L)";

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_tests::harness::{Libra, Marker, SharedSpark, Submit, UsageList, until_some};
+use libra_tests::harness::{Marker, UsageList, until_some};
 use libra_tests::scene::{TIME_LIMIT, repeats, succeeded};
-use reqwest::Method;
-use serde_json::json;
+
+use crate::common::{coordinator, put_pool, sql_of};
 
 const USERS: [&str; 2] = ["ann", "bob"];
 /// Maximum difference of the core time, as a part of what Spark says.
@@ -32,22 +32,16 @@ fn statement(n: usize, folder: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_the_core_time_of_two_users_is_what_spark_says() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.address).start().await?;
+    let (spark, libra) = coordinator().await?;
     let pool = &format!("usage-{}", Marker::new());
-    let terms = json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR"});
-    let put = libra.api.request(Method::PUT, &format!("pools/{pool}"));
-    libra.api.send(put.json(&terms)).await?.expect(&[201])?;
+    put_pool(&libra.api, pool, "weight", 1).await?;
     let folder = tempfile::tempdir()?;
     let of_each = repeats(5)?;
     let run_all = USERS.map(|user| {
         let (api, folder) = (&libra.api, folder.path().join(user));
         async move {
             for n in 0..of_each {
-                let submit = Submit {
-                    user: Some(user.to_owned()),
-                    ..Submit::sql(statement(n, &folder)).pool(pool)
-                };
+                let submit = sql_of(user, &statement(n, &folder)).pool(pool);
                 succeeded(&api.run("default", &submit, TIME_LIMIT).await?)?;
             }
             Ok::<_, anyhow::Error>(())

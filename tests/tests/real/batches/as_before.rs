@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use crate::batches::{TIME_LIMIT, log};
+use crate::common::admin;
 
 const JOB: &str = "
 import os, threading
@@ -129,23 +130,18 @@ pub(crate) async fn a_batch_of_a_former_cluster_needs_no_change(cluster: &Cluste
         "{batch:?}"
     );
 
-    let admin = format!("127.0.0.1:{}", cluster.node(2)?.grpc());
     for (table, is_found) in [
         ("written", true),
         ("default.copied", true),
         ("other", false),
     ] {
-        let list = [
-            "admin",
-            "--endpoint",
-            &admin,
-            "statements",
-            "list",
-            "--table",
-            table,
-        ];
-        let list = libra(&list).await?;
-        ensure!(list.expect(0)?.out.contains(&id) == is_found, "{table}");
+        let list = admin(
+            cluster.node(2)?,
+            &format!("statements list --table {table}"),
+        )
+        .await?
+        .expect(0)?;
+        ensure!(list.out.contains(&id) == is_found, "{table}");
     }
     let of_ann = api.statements("table=written&user=ann").await?;
     ensure!(of_ann.batches.len() == 1, "{of_ann:?}");

@@ -12,16 +12,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
-use libra_tests::harness::{
-    Api, Cluster, Libra, SparkServer, Standalone, Submit, until, until_some,
-};
+use libra_tests::harness::{Api, Cluster, Libra, SparkServer, Standalone, until, until_some};
 use libra_tests::scenarios::batches::{Program, ended, missing_line, submit};
+use libra_tests::scene::NOWHERE;
 use reqwest::{Body, Method};
 use submission_server::ForgetfulServer;
 
+use crate::common::run;
+
 /// Long, because several JVMs start for each batch.
 const TIME_LIMIT: Duration = Duration::from_secs(240);
-const UNREACHABLE_SPARK: &str = "sc://127.0.0.1:1";
 const LINES: u64 = 50;
 /// A program that Spark runs with executors.
 const JOB: &str = "
@@ -99,10 +99,28 @@ async fn log(api: &Api, batch: &Batch) -> Result<String> {
     Ok(reply.expect(&[200])?.text())
 }
 
+/// Waits for a line of the log with this prefix, and returns its rest.
+async fn until_logged(api: &Api, batch: &Batch, prefix: &str) -> Result<String> {
+    until_some(prefix, TIME_LIMIT, || async {
+        let text = log(api, batch).await?;
+        let line = text.lines().find_map(|it| it.strip_prefix(prefix));
+        Ok(line.map(str::to_owned))
+    })
+    .await
+}
+
+async fn cancel(api: &Api, batch: &Batch) -> Result<Batch> {
+    let request = api.request(Method::POST, &format!("batches/{}/cancel", batch.batch_id));
+    api.send(request).await?.expect(&[200, 202])?;
+    let batch = ended(api, &batch.batch_id, TIME_LIMIT).await?;
+    ensure!(batch.state == BatchState::Cancelled, "{batch:?}");
+    Ok(batch)
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_python_programs_run_as_with_spark_submit() -> Result<()> {
     let (spark, reader) = try_join(Standalone::start(8, 8), start_reader()).await?;
-    let cluster = spark.configure_cluster(Cluster::on(UNREACHABLE_SPARK).isolated(1));
+    let cluster = spark.configure_cluster(Cluster::on(NOWHERE).isolated(1));
     let cluster = cluster.start().await?;
     run_python_programs(&cluster, &reader).await?;
     as_before::a_batch_of_a_former_cluster_needs_no_change(&cluster).await?;
@@ -123,20 +141,18 @@ async fn start_reader() -> Result<SparkServer> {
 /// Runs two programs with all kinds of files. One writes a table that the reader has read, and the other one fails.
 async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<()> {
     let reader = Libra::on(&reader.address()).start().await?;
-    let read = async |sql: &str| {
-        let statement = Submit::sql(sql);
-        let statement = reader.api.run("default", &statement, TIME_LIMIT).await?;
-        ensure!(statement.error.is_none(), "{statement:?}");
-        Ok(statement)
-    };
+
     let folder = tempfile::tempdir()?;
     let table = folder.path().join("numbers").display().to_string();
-    read(&format!(
-        "CREATE TABLE numbers USING parquet LOCATION '{table}' AS SELECT id FROM range(1)"
-    ))
+    run(
+        &reader.api,
+        &format!(
+            "CREATE TABLE numbers USING parquet LOCATION '{table}' AS SELECT id FROM range(1)"
+        ),
+    )
     .await?;
     let count = "SELECT count(*) FROM numbers";
-    ensure!(read(count).await?.rows() == [[1]]);
+    ensure!(run(&reader.api, count).await?.rows() == [[1]]);
 
     let api = cluster.api(1)?;
     publish_package(folder.path())?;
@@ -177,7 +193,10 @@ async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<
         "{good:?}"
     );
     ensure!(good.usage.tasks >= 2, "{good:?}");
-    ensure!(read(count).await?.rows() == [[3]], "the table is stale");
+    ensure!(
+        run(&reader.api, count).await?.rows() == [[3]],
+        "the table is stale"
+    );
 
     let bad = ended(api, &bad.batch_id, TIME_LIMIT).await?;
     let error = bad.error.clone().context("no error")?.message;
@@ -200,7 +219,7 @@ async fn real_programs_run_once_through_a_lost_submission_and_kills_of_driver_an
     let server = ForgetfulServer::start(spark.submission_port()).await?;
     let spark = spark.submit_through(server.port());
     let mut cluster = spark
-        .configure_cluster(Cluster::on(UNREACHABLE_SPARK).isolated(1))
+        .configure_cluster(Cluster::on(NOWHERE).isolated(1))
         .start()
         .await?;
     let api = cluster.api(1)?.clone();
@@ -247,7 +266,7 @@ async fn long_real_a_cancel_or_a_timeout_stops_a_program() -> Result<()> {
     const HOUR_MS: u64 = 3_600_000;
     let program = Program::compile()?;
     let spark = Standalone::start(8, 8).await?;
-    let builder = Cluster::on(UNREACHABLE_SPARK).isolated(1);
+    let builder = Cluster::on(NOWHERE).isolated(1);
     let builder = builder.set("libra.batches.max-running", 2);
     let cluster = spark.configure_cluster(builder).start().await?;
     let api = cluster.api(1)?;
@@ -263,27 +282,10 @@ async fn long_real_a_cancel_or_a_timeout_stops_a_program() -> Result<()> {
     };
     let cancelled = submit(api, &cancelled).await?;
     let queued = submit(api, &program.batch("queued", LINES, HOUR_MS)).await?;
-    let python = until_some("Python to run", TIME_LIMIT, || async {
-        let text = log(api, &cancelled).await?;
-        Ok(text
-            .lines()
-            .find_map(|line| line.strip_prefix("process "))
-            .map(str::to_owned))
-    })
-    .await?;
-    for batch in [&queued, &cancelled] {
-        let path = format!("batches/{}/cancel", batch.batch_id);
-        api.send(api.request(Method::POST, &path))
-            .await?
-            .expect(&[200, 202])?;
-    }
-    let queued = ended(api, &queued.batch_id, TIME_LIMIT).await?;
-    ensure!(
-        queued.state == BatchState::Cancelled && queued.started_at.is_none(),
-        "{queued:?}"
-    );
-    let cancelled = ended(api, &cancelled.batch_id, TIME_LIMIT).await?;
-    ensure!(cancelled.state == BatchState::Cancelled, "{cancelled:?}");
+    let python = until_logged(api, &cancelled, "process ").await?;
+    let queued = cancel(api, &queued).await?;
+    ensure!(queued.started_at.is_none(), "{queued:?}");
+    cancel(api, &cancelled).await?;
     let command = fs::read(format!("/proc/{python}/cmdline")).unwrap_or_default();
     ensure!(command.is_empty(), "Python has outlived its batch");
     let limited = ended(api, &limited.batch_id, TIME_LIMIT).await?;

@@ -3,11 +3,11 @@
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
-use libra_tests::harness::{Api, Cluster, Standalone, Yarn, until_some};
+use libra_tests::harness::{Api, Cluster, Standalone, Yarn};
 use libra_tests::scenarios::batches::{ended, submit};
-use reqwest::Method;
+use libra_tests::scene::NOWHERE;
 
-use super::{TIME_LIMIT, UNREACHABLE_SPARK, log, run_python_programs, start_reader, upload};
+use super::{TIME_LIMIT, cancel, log, run_python_programs, start_reader, until_logged, upload};
 
 /// Waits for a file while it has executors. It prints the process ids of Python, of its JVM and of Libra's driver.
 const WAITER: &str = "
@@ -26,7 +26,7 @@ print('counted', context.range(10).count())
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_python_programs_run_on_yarn() -> Result<()> {
     let (yarn, reader) = try_join(Yarn::start(), start_reader()).await?;
-    let cluster = yarn.configure_cluster(Cluster::on(UNREACHABLE_SPARK));
+    let cluster = yarn.configure_cluster(Cluster::on(NOWHERE));
     run_python_programs(&cluster.start().await?, &reader).await?;
     yarn.until_empty(TIME_LIMIT).await
 }
@@ -39,12 +39,7 @@ async fn start_waiter(api: &Api, file: &str) -> Result<(Batch, [u32; 3])> {
         ..SubmitBatchRequest::default()
     };
     let batch = submit(api, &request).await?;
-    let processes = until_some("the program to wait", TIME_LIMIT, || async {
-        let text = log(api, &batch).await?;
-        let line = text.lines().find_map(|it| it.strip_prefix("processes "));
-        Ok(line.map(str::to_owned))
-    })
-    .await?;
+    let processes = until_logged(api, &batch, "processes ").await?;
     let ids: Vec<u32> = processes.split(' ').flat_map(str::parse).collect();
     Ok((batch, ids.try_into().ok().context("no process ids")?))
 }
@@ -52,7 +47,7 @@ async fn start_waiter(api: &Api, file: &str) -> Result<(Batch, [u32; 3])> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_programs_run_once_on_yarn_and_leave_no_container() -> Result<()> {
     let yarn = Yarn::start().await?;
-    let cluster = yarn.configure_cluster(Cluster::on(UNREACHABLE_SPARK));
+    let cluster = yarn.configure_cluster(Cluster::on(NOWHERE));
     let mut cluster = cluster.start().await?;
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("go").display().to_string();
@@ -60,13 +55,7 @@ async fn long_real_programs_run_once_on_yarn_and_leave_no_container() -> Result<
     upload(&api, "waiter.py", WAITER).await?;
 
     let (cancelled, _) = start_waiter(&api, &file).await?;
-    let cancel = api.request(
-        Method::POST,
-        &format!("batches/{}/cancel", cancelled.batch_id),
-    );
-    api.send(cancel).await?.expect(&[200, 202])?;
-    let cancelled = ended(&api, &cancelled.batch_id, TIME_LIMIT).await?;
-    ensure!(cancelled.state == BatchState::Cancelled, "{cancelled:?}");
+    cancel(&api, &cancelled).await?;
     yarn.until_empty(TIME_LIMIT).await?;
 
     let (killed, [python, jvm, _]) = start_waiter(&api, &file).await?;

@@ -10,15 +10,13 @@ mod locks;
 mod login;
 mod tour;
 
-use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Cluster, python_with_kit};
+use anyhow::Result;
+use libra_tests::harness::Cluster;
 use serde_json::{Value, json};
-use tokio::process::Command;
-use tokio::time::timeout;
+
+use crate::common::{output_of, python};
 
 /// Time limit for one test in the browser, even on a busy machine.
 const BROWSER_TIMEOUT: Duration = Duration::from_secs(100);
@@ -31,22 +29,9 @@ async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
 }
 
 async fn browse_within(limit: Duration, file: &str, function: &str, given: Value) -> Result<()> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/browser");
-    let environment = std::env::var_os("LIBRA_TEST_BROWSER");
-    let environment = environment.context("LIBRA_TEST_BROWSER is not set: run `tests/run`")?;
-    let python = python_with_kit(&Path::new(&environment).join("bin/python"));
-    let script = Command::from(python)
-        .arg(folder.join("run.py"))
-        .args([file, function, &given.to_string()])
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output();
-    let ended = timeout(limit, script).await;
-    let ended = ended.with_context(|| format!("{file}.{function} did not end"))??;
-    let printed = [ended.stdout, ended.stderr].concat();
-    let printed = String::from_utf8_lossy(&printed);
-    ensure!(ended.status.success(), "{file}.{function}: {printed}");
-    Ok(())
+    let mut script = python("LIBRA_TEST_BROWSER", "browser/run.py")?;
+    script.args([file, function, &given.to_string()]);
+    output_of(script, limit).await.map(drop)
 }
 
 /// REST addresses of all nodes.

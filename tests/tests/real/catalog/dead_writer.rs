@@ -3,33 +3,19 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Api, Libra, Metastore, SparkServer, State, Submit, libra, until};
+use libra_tests::harness::{Api, Libra, Metastore, SparkServer, State, until};
 use reqwest::Method;
 
-use super::{TIME_LIMIT, compile_file_system, ended, on_file_system, run_sql};
+use super::{compile_file_system, on_file_system};
+use crate::common::{TIME_LIMIT, admin, begin, contains_all, run, try_run};
 
 const HALF_WRITTEN: &str = "LIBRA_TABLE_HALF_WRITTEN";
-
-async fn admin(node: &Libra, line: &str) -> Result<String> {
-    let endpoint = format!("127.0.0.1:{}", node.grpc());
-    let words = ["admin", "--endpoint", &endpoint]
-        .into_iter()
-        .chain(line.split(' '));
-    Ok(libra(&Vec::from_iter(words)).await?.out)
-}
 
 async fn metrics(api: &Api) -> Result<String> {
     Ok(api
         .get_as("/actuator/prometheus", "text/plain")
         .await?
         .text())
-}
-
-fn contains_all(text: &str, parts: &[&str]) -> Result<()> {
-    for part in parts {
-        ensure!(text.contains(part), "no `{part}` in: {text}");
-    }
-    Ok(())
 }
 
 /// Creates the table `pay` in `folder`, and kills Spark while an OVERWRITE has moved the old files aside. Returns the job id.
@@ -46,10 +32,13 @@ pub(crate) async fn kill_spark_in_commit(
         "SET mapreduce.output.basename = slow",
         "SET spark.sql.files.maxRecordsPerFile = 1",
     ] {
-        run_sql(api, sql).await?;
+        run(api, sql).await?;
     }
-    let overwrite = Submit::sql("INSERT OVERWRITE pay SELECT id FROM range(0, 60, 1, 1)");
-    let write = api.submit("default", &overwrite).await?.job_id;
+    let write = begin(
+        api,
+        "INSERT OVERWRITE pay SELECT id FROM range(0, 60, 1, 1)",
+    )
+    .await?;
     until("the first new file", TIME_LIMIT, || async {
         let mut files = std::fs::read_dir(folder)?.flatten();
         Ok(files.any(|it| it.file_name().to_string_lossy().starts_with("slow")))
@@ -91,8 +80,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     )?;
 
     queries_of_the_table_fail(api, &folder, &[HALF_WRITTEN, &dead, &write]).await?;
-    let repair = Submit::sql("INSERT OVERWRITE pay VALUES (7)");
-    let repair = api.submit("default", &repair).await?.job_id;
+    let repair = begin(api, "INSERT OVERWRITE pay VALUES (7)").await?;
     until(
         "the lock to be stuck, with a waiter",
         TIME_LIMIT,
@@ -104,15 +92,22 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     )
     .await?;
     let release = format!("locks release {dead}");
-    contains_all(&admin(&node, "doctor").await?, &[&release, &write])?;
+    contains_all(&admin(&node, "doctor").await?.out, &[&release, &write])?;
     contains_all(
-        &admin(&node, "status").await?,
+        &admin(&node, "status").await?.out,
         &["1 of the running statements wait"],
     )?;
-    contains_all(&admin(&node, "locks list").await?, &[&write, "AGE"])?;
+    contains_all(&admin(&node, "locks list").await?.out, &[&write, "AGE"])?;
     let remove = format!("servers remove {dead} --yes");
-    contains_all(&admin(&node, &remove).await?, &["was removed", &release])?;
-    let (_, error) = ended(api, "SELECT * FROM pay").await?;
+    contains_all(
+        &admin(&node, &remove).await?.out,
+        &["was removed", &release],
+    )?;
+    let error = try_run(api, "SELECT * FROM pay")
+        .await?
+        .error
+        .context("no error")?
+        .message;
     contains_all(&error, &[HALF_WRITTEN])?;
 
     for page in ["/spark", "/servers"] {
@@ -129,7 +124,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         .await?
         .expect(&[200, 303])?;
     ensure!(api.ended(&repair, TIME_LIMIT).await?.state == State::Succeeded);
-    run_sql(
+    run(
         api,
         "SELECT assert_true(collect_list(id) = array(7)) FROM pay_view",
     )
@@ -155,7 +150,7 @@ async fn queries_of_the_table_fail(api: &Api, folder: &Path, words: &[&str]) -> 
         "CREATE TABLE copied USING parquet AS SELECT * FROM pay",
         "CACHE TABLE pay",
     ] {
-        let (_, error) = ended(api, sql).await?;
+        let error = try_run(api, sql).await?.error.context("no error")?.message;
         contains_all(&error, words).context(sql.to_owned())?;
     }
     for sql in [
@@ -164,14 +159,20 @@ async fn queries_of_the_table_fail(api: &Api, folder: &Path, words: &[&str]) -> 
         "CACHE LAZY TABLE joined AS SELECT * FROM pay JOIN pay_too USING (id)",
         "INSERT INTO pay_too VALUES (2)",
     ] {
-        run_sql(api, sql).await?;
+        run(api, sql).await?;
     }
     Ok(())
 }
 
 async fn doctor_names_a_dead_metastore(node: &Libra, metastore: &mut Metastore) -> Result<()> {
-    let is_named =
-        || async { anyhow::Ok(admin(node, "doctor").await?.contains("the metastore of")) };
+    let is_named = || async {
+        anyhow::Ok(
+            admin(node, "doctor")
+                .await?
+                .out
+                .contains("the metastore of"),
+        )
+    };
     ensure!(!is_named().await?);
     metastore.kill()?;
     until("doctor to name the metastore", TIME_LIMIT, is_named).await?;

@@ -16,7 +16,8 @@ use reqwest::Method;
 use serde_json::json;
 use tempfile::TempDir;
 
-const TIME_LIMIT: Duration = Duration::from_secs(90);
+use crate::common::{TIME_LIMIT, begin, put_pool, run, try_run};
+
 /// Time limit until tables work again after their metastore is back.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 /// A launched server starts within 25 s on an idle machine with two cores.
@@ -89,11 +90,9 @@ pub(crate) fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBui
 
 async fn a_launched_server_shares_tables_with_fixed_ones(node: &Libra) -> Result<()> {
     let group = json!({"min": 1, "max": 1});
-    let pool = json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": "etl"});
-    for (path, body) in [("server-groups/etl", group), ("pools/etl", pool)] {
-        let request = node.api.request(Method::PUT, path).json(&body);
-        request.send().await?.error_for_status()?;
-    }
+    let request = node.api.request(Method::PUT, "server-groups/etl");
+    request.json(&group).send().await?.error_for_status()?;
+    put_pool(&node.api, "etl", "serverGroup", "etl").await?;
     let first = Submit::sql("SELECT 1").pool("etl");
     succeeded(&node.api.run("default", &first, LAUNCH_LIMIT).await?)?;
     run_users(CASES, node, &["launched", "etl"]).await
@@ -104,54 +103,39 @@ async fn a_table_is_created_after_spark_died_while_creating_it(
     api: &Api,
     servers: &mut [SparkServer],
 ) -> Result<()> {
-    let port = Submit::sql("SET spark.connect.grpc.binding.port");
-    let rows = api.run("default", &port, TIME_LIMIT).await?.rows();
+    let rows = run(api, "SET spark.connect.grpc.binding.port")
+        .await?
+        .rows();
     let port = rows[0][1].as_str().context("no port")?;
     let spark = servers.iter_mut().find(|it| it.address().ends_with(port));
     let spark = spark.context("no server has the session")?;
     let create = |query: &str| format!("CREATE TABLE repeated USING parquet AS {query}");
     let marker = Marker::new();
-    let first = Submit::sql(create(&marker.sleeping(600_000)));
-    let first = api.submit("default", &first).await?.job_id;
+    let first = begin(api, &create(&marker.sleeping(600_000))).await?;
     spark.rest()?.until_running(marker, TIME_LIMIT).await?;
     spark.kill()?;
     api.ended(&first, TIME_LIMIT).await?;
 
-    run_sql(api, &create("SELECT 7 AS id")).await?;
+    run(api, &create("SELECT 7 AS id")).await?;
 
     let check = "SELECT assert_true(collect_list(id) = array(7)) FROM repeated";
-    run_sql(api, check).await
+    run(api, check).await.map(drop)
 }
 
 async fn tables_work_again_when_the_metastore_is_back(
     api: &Api,
     metastore: &mut Metastore,
 ) -> Result<()> {
-    run_sql(api, "CREATE TABLE kept USING parquet AS SELECT 7 AS id").await?;
-    run_sql(api, "CREATE SCHEMA dropped").await?;
-    run_sql(api, "DROP SCHEMA dropped").await?;
+    run(api, "CREATE TABLE kept USING parquet AS SELECT 7 AS id").await?;
+    run(api, "CREATE SCHEMA dropped").await?;
+    run(api, "DROP SCHEMA dropped").await?;
     metastore.kill()?;
-    let lost = ended(api, "SELECT * FROM kept").await?;
-    assert_eq!(lost.0, State::Failed, "{lost:?}");
-    run_sql(api, "SELECT 1").await?;
+    let lost = try_run(api, "SELECT * FROM kept").await?;
+    assert_eq!(lost.state, State::Failed, "{lost:?}");
+    run(api, "SELECT 1").await?;
     metastore.restart().await?;
     until("the table to work again", RECOVERY_LIMIT, || async {
-        let (state, _) = ended(api, "SELECT * FROM kept").await?;
-        Ok(state == State::Succeeded)
+        Ok(run(api, "SELECT * FROM kept").await.is_ok())
     })
     .await
-}
-
-/// Runs a statement. Returns its state and its error.
-async fn ended(api: &Api, sql: &str) -> Result<(State, String)> {
-    let job = api.submit("default", &Submit::sql(sql)).await?.job_id;
-    let statement = api.ended(&job, TIME_LIMIT).await?;
-    let error = statement.error.map(|error| error.message);
-    Ok((statement.state, error.unwrap_or_default()))
-}
-
-async fn run_sql(api: &Api, sql: &str) -> Result<()> {
-    let (state, error) = ended(api, sql).await?;
-    ensure!(state == State::Succeeded, "`{sql}`: {error}");
-    Ok(())
 }

@@ -10,12 +10,11 @@ use anyhow::{Context, Result, bail};
 use libra_tests::harness::{Cluster, GroupProcess, Libra};
 use serde::Deserialize;
 use serde_json::Value;
-use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
-use super::TIME_LIMIT;
+use crate::common::TIME_LIMIT;
 
 /// Version of the Spark in `SPARK_HOME`. Its PySpark runs the notebooks.
 const SPARK_VERSION: &str = "4.3";
@@ -59,6 +58,11 @@ pub(crate) fn pyspark(version: &str, script: &str) -> Result<Command> {
     Ok(command)
 }
 
+/// Starts a client that the test kills.
+pub(crate) fn spawn(command: Command) -> Result<GroupProcess> {
+    GroupProcess::start("the client", command, Path::new("/dev/null"))
+}
+
 /// Java with Spark's JDBC driver, which runs a program of one file.
 pub(crate) fn java() -> Result<Command> {
     let jars = spark_home()?.join("jars");
@@ -80,41 +84,6 @@ pub(crate) fn java_with(jars: &OsStr) -> Command {
         .arg("-cp")
         .arg(jars);
     command
-}
-
-/// A client that does one task and ends.
-pub(crate) struct Client {
-    name: String,
-    process: GroupProcess,
-    _folder: TempDir,
-}
-
-impl Client {
-    pub(crate) fn start(name: &str, command: Command) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let process = GroupProcess::start(name, command, &folder.path().join("log"))?;
-        Ok(Self {
-            name: name.to_owned(),
-            process,
-            _folder: folder,
-        })
-    }
-
-    /// Waits until it has ended. Returns its output if it succeeded.
-    pub(crate) async fn succeeded(mut self) -> Result<String> {
-        let ended = self.process.ended(TIME_LIMIT).await;
-        let printed = self.process.printed()?;
-        match ended {
-            Ok(status) if status.success() => Ok(printed),
-            ended => bail!("{}: {ended:?}: {printed}", self.name),
-        }
-    }
-
-    /// Kills it with SIGKILL.
-    pub(crate) fn kill(mut self) -> Result<()> {
-        self.process.kill()?;
-        Ok(())
-    }
 }
 
 /// How a cell has ended.

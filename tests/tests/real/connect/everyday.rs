@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use libra_tests::harness::{Marker, State, until};
 
-use super::clients::{Client, file, java, program, pyspark};
-use super::{TIME_LIMIT, coordinator, statement_with};
+use super::clients::{file, java, program, pyspark};
+use super::statement_with;
+use crate::common::{TIME_LIMIT, coordinator, output_of};
 
 async fn everyday(version: &str) -> Result<()> {
     let (_, libra) = coordinator().await?;
@@ -14,8 +15,7 @@ async fn everyday(version: &str) -> Result<()> {
     let table = format!("everyday_{}", Marker::new());
     let mut script = pyspark(version, "everyday.py")?;
     script.args([&url, version, &table]);
-    Client::start("PySpark", script)?.succeeded().await?;
-    Ok(())
+    output_of(script, TIME_LIMIT).await.map(drop)
 }
 
 #[tokio::test]
@@ -50,10 +50,11 @@ async fn real_jdbc_and_adbc_get_rows_and_errors() -> Result<()> {
     adbc.arg(file("adbc.py"))
         .arg(&address)
         .arg(format!("SELECT id FROM {}", by_adbc.relation()));
-    let jdbc = Client::start("JDBC", jdbc)?;
-    let adbc = Client::start("ADBC", adbc)?;
-    assert_eq!(adbc.succeeded().await?, format!("[({by_adbc},)]\n"));
-    let printed = jdbc.succeeded().await?;
+    assert_eq!(
+        output_of(adbc, TIME_LIMIT).await?,
+        format!("[({by_adbc},)]\n")
+    );
+    let printed = output_of(jdbc, TIME_LIMIT).await?;
     let expected = format!("{by_jdbc} 42P01\n");
     assert!(printed.contains(&expected), "{printed}");
     for marker in [by_jdbc, by_adbc] {
@@ -81,7 +82,7 @@ async fn long_real_dbt_builds_a_project_in_the_pool_of_its_url() -> Result<()> {
         .args(["--log-path", &format!("{folder}/logs")])
         .env("SCHEMA", format!("shop_{}", Marker::new()))
         .env("SPARK_REMOTE", remote);
-    let printed = Client::start("dbt", dbt)?.succeeded().await?;
+    let printed = output_of(dbt, TIME_LIMIT).await?;
     assert!(printed.contains("PASS=5 WARN=0 ERROR=0"), "{printed}");
 
     let api = &libra.api;

@@ -5,7 +5,8 @@ use libra_tests::harness::{Cluster, ClusterBuilder, Marker, Profile, SharedSpark
 use serde_json::json;
 
 use super::clients::{Notebook, first_id};
-use super::{TIME_LIMIT, occupy_slot, statement_with};
+use super::{occupy_slot, statement_with};
+use crate::common::TIME_LIMIT;
 
 /// Number of rows of 1 KB: much more than the flow-control window of `notebook.py`.
 const ROWS: u64 = 60_000;

@@ -10,8 +10,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::{interval, timeout};
 use tonic::transport::Endpoint;
 
-use super::clients::{Client, file, program};
-use super::{FOR_EVER_MS, TIME_LIMIT, coordinator, statement_with};
+use super::clients::{file, program, spawn};
+use super::{FOR_EVER_MS, statement_with};
+use crate::common::{TIME_LIMIT, coordinator, output_of};
 
 /// Number of rows of 1 KB: two parts of 45 MB. Each is larger than the network buffers of a client that does not read.
 const ROWS: u64 = 90_000;
@@ -32,15 +33,17 @@ fn script(what: &str, node: &Libra, more: &[&str]) -> Result<std::process::Comma
     Ok(script)
 }
 
+async fn run_script(what: &str, node: &Libra, more: &[&str]) -> Result<()> {
+    output_of(script(what, node, more)?, TIME_LIMIT)
+        .await
+        .map(drop)
+}
+
 #[tokio::test]
 async fn real_flight_supports_every_type_in_results_and_parameters() -> Result<()> {
     let (_, libra) = coordinator().await?;
-    for what in ["types", "parameters"] {
-        Client::start(what, script(what, &libra, &[])?)?
-            .succeeded()
-            .await?;
-    }
-    Ok(())
+    run_script("types", &libra, &[]).await?;
+    run_script("parameters", &libra, &[]).await
 }
 
 fn long_query(rows: u64, marker: Marker) -> String {
@@ -63,7 +66,7 @@ async fn long_real_flight_reads_five_million_rows_and_the_coordinator_does_not_g
     let query = long_query(LONG_ROWS, whole);
     let reads = script("long", &libra, &[&query, &LONG_ROWS.to_string()])?;
     let before = resident_mb(&libra)?;
-    let mut reading = Box::pin(Client::start("ADBC", reads)?.succeeded());
+    let mut reading = Box::pin(output_of(reads, TIME_LIMIT));
     let (mut clock, mut most) = (interval(Duration::from_millis(50)), before);
     loop {
         tokio::select! {
@@ -80,8 +83,7 @@ async fn long_real_flight_reads_five_million_rows_and_the_coordinator_does_not_g
     assert_eq!(statement.state, State::Succeeded);
 
     // A client that disconnects early frees the slot.
-    let leaves = script("some", &libra, &[&long_query(LONG_ROWS, begun)])?;
-    Client::start("ADBC", leaves)?.succeeded().await?;
+    run_script("some", &libra, &[&long_query(LONG_ROWS, begun)]).await?;
     let statement = statement_with(&libra.api, begun, |it| it.state.has_ended()).await?;
     assert_eq!(statement.state, State::Succeeded);
     let result = statement.result.context("no result")?;
@@ -94,8 +96,7 @@ async fn real_flight_serves_databases_and_data_frames() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let marker = Marker::new();
     let table = format!("flight_{marker}");
-    let database = script("database", &libra, &[&table])?;
-    Client::start("ADBC", database)?.succeeded().await?;
+    run_script("database", &libra, &[&table]).await?;
     let all = libra.api.statements("limit=1000").await?.statements;
     let created = all.iter().find(|it| it.code.starts_with("CREATE VIEW"));
     let created = created.context("no view was created")?;
@@ -103,8 +104,7 @@ async fn real_flight_serves_databases_and_data_frames() -> Result<()> {
         (&*created.pool, created.state),
         ("interactive", State::Succeeded)
     );
-    let frames = script("frames", &libra, &[&table])?;
-    Client::start("data frames", frames)?.succeeded().await?;
+    run_script("frames", &libra, &[&table]).await?;
     Ok(())
 }
 
@@ -134,12 +134,12 @@ async fn long_real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_kil
     // At least one of these nodes does not run the statement itself.
     for node in [2, 3] {
         let query = long_query(3 * ROWS, Marker::new());
-        let reads = script(
+        run_script(
             "long",
             cluster.node(node)?,
             &[&query, &(3 * ROWS).to_string()],
-        )?;
-        Client::start("ADBC", reads)?.succeeded().await?;
+        )
+        .await?;
     }
     check_advertised_locations(cluster.node(1)?).await?;
     let marker = Marker::new();
@@ -176,11 +176,9 @@ async fn long_real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_kil
 async fn real_a_flight_query_ends_with_its_client() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let (abandoned, cancelled) = (Marker::new(), Marker::new());
-    let waiting = |marker: Marker| {
-        let query = marker.sleeping(FOR_EVER_MS);
-        Client::start("ADBC", script("waiting", &libra, &[&query])?)
-    };
-    let (killed, told) = (waiting(abandoned)?, waiting(cancelled)?);
+    let waiting = |marker: Marker| script("waiting", &libra, &[&marker.sleeping(FOR_EVER_MS)]);
+    let mut killed = spawn(waiting(abandoned)?)?;
+    let told = tokio::spawn(output_of(waiting(cancelled)?, TIME_LIMIT));
     let running = |it: &libra_tests::harness::Statement| it.state == State::Running;
     statement_with(&libra.api, abandoned, running).await?;
     killed.kill()?;
@@ -188,6 +186,5 @@ async fn real_a_flight_query_ends_with_its_client() -> Result<()> {
     let statement = statement_with(&libra.api, cancelled, running).await?;
     let (session, job) = (&statement.session_id, &statement.job_id);
     libra.api.cancel(session, job).await?;
-    told.succeeded().await?;
-    Ok(())
+    told.await?.map(drop)
 }

@@ -19,7 +19,7 @@ use prost::Message as _;
 use tonic::Request;
 use tonic::transport::{Channel, Endpoint};
 
-use super::TIME_LIMIT;
+use crate::common::TIME_LIMIT;
 
 type Driver = FlightSqlServiceClient<Channel>;
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 use anyhow::Result;
 use libra_tests::harness::{Api, Cluster, Marker, SparkServer, State};
 
-use super::clients::{Client, Notebook, file, first_id, program};
-use super::{FOR_EVER_MS, TIME_LIMIT, coordinator, statement_with};
+use super::clients::{Notebook, file, first_id, program, spawn};
+use super::{FOR_EVER_MS, statement_with};
+use crate::common::{TIME_LIMIT, coordinator};
 
 /// A client has five minutes to reconnect. The rest is for the detection of a dead coordinator.
 const NOTEBOOK_STOP_TIMEOUT: Duration = Duration::from_secs(360);
@@ -27,7 +28,7 @@ async fn real_the_query_of_a_killed_adbc_client_is_stopped_in_spark() -> Result<
     adbc.arg(file("adbc.py"))
         .arg(format!("sc://127.0.0.1:{}", libra.connect()))
         .arg(marker.sleeping(FOR_EVER_MS));
-    let adbc = Client::start("ADBC", adbc)?;
+    let mut adbc = spawn(adbc)?;
     spark.rest.until_running(marker, TIME_LIMIT).await?;
     adbc.kill()?;
     spark.rest.until_stopped(marker, TIME_LIMIT).await?;
@@ -45,7 +46,7 @@ async fn real_a_statement_succeeds_if_adbc_leaves_before_the_last_response() -> 
         .arg(format!("sc://127.0.0.1:{}", libra.connect()))
         .arg(format!("SELECT {marker}, {sleep} FROM range(0, 2, 1, 2)"))
         .arg("first");
-    let _adbc = Client::start("ADBC", adbc)?;
+    let _adbc = spawn(adbc)?;
     let statement = statement_with(&libra.api, marker, |it| it.state.has_ended()).await?;
     assert_eq!(statement.state, State::Succeeded, "{statement:?}");
     Ok(())

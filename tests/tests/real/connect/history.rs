@@ -5,7 +5,7 @@ use libra_tests::harness::{Marker, State, Statement, until_some};
 use serde_json::json;
 
 use super::clients::Notebook;
-use super::{TIME_LIMIT, coordinator};
+use crate::common::{TIME_LIMIT, coordinator};
 
 #[tokio::test]
 async fn real_each_action_is_one_statement_in_the_history() -> Result<()> {

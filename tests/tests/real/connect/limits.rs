@@ -2,23 +2,19 @@
 
 use anyhow::{Context as _, Result, ensure};
 use arrow_flight::sql::client::FlightSqlServiceClient;
-use libra_tests::harness::{Api, Libra, Marker, SparkRest, State, Submit};
-use reqwest::Method;
-use serde_json::{Value, json};
+use libra_tests::harness::{Api, Libra, Marker, SparkRest, State};
 use tonic::transport::Endpoint;
 
 use super::clients::Notebook;
-use super::{FOR_EVER_MS, TIME_LIMIT, coordinator, occupy_slot, statement_with};
+use super::{FOR_EVER_MS, occupy_slot, statement_with};
+use crate::common::{TIME_LIMIT, coordinator, put_pool, run, sql_of};
 
 const POOL: &str = "limited";
 /// The table of the test is larger.
 const MAX_READ_BYTES: u64 = 1_000_000;
 
 async fn over_rest(api: &Api, query: &str) -> Result<String> {
-    let submit = Submit {
-        user: Some("ben".to_owned()),
-        ..Submit::sql(query).pool(POOL)
-    };
+    let submit = sql_of("ben", query).pool(POOL);
     let ended = api.run("default", &submit, TIME_LIMIT).await?;
     let error = ended.error.context("the statement did not fail")?;
     Ok(format!("{} {}", error.error_class, error.message))
@@ -50,10 +46,7 @@ async fn check_ports(
     query: impl Fn(Marker) -> String,
 ) -> Result<()> {
     let (name, value) = limit;
-    let mut pool = json!({ "weight": 1, "minShare": 0, "schedulingMode": "FAIR" });
-    pool[name] = Value::from(value);
-    let put = libra.api.request(Method::PUT, &format!("pools/{POOL}"));
-    libra.api.send(put.json(&pool)).await?.expect(&[200, 201])?;
+    put_pool(&libra.api, POOL, name, value).await?;
 
     let markers = [Marker::new(), Marker::new(), Marker::new()];
     let [rest, connect, flight] = markers.map(&query);
@@ -88,8 +81,7 @@ async fn real_a_statement_over_a_limit_fails_on_every_port() -> Result<()> {
 
     let table = format!("limits_{}", Marker::new());
     let create = format!("CREATE TABLE {table} USING parquet AS SELECT id FROM range(1000000)");
-    let created = api.run("default", &Submit::sql(create), TIME_LIMIT).await?;
-    assert_eq!(created.state, State::Succeeded, "{:?}", created.error);
+    run(api, &create).await?;
     // Spark reads the whole table, and then sleeps.
     let read_and_sleep = |marker: Marker| {
         format!(

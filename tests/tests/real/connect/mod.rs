@@ -20,24 +20,13 @@ mod tools;
 mod two_users;
 mod waiting;
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
-use libra_tests::harness::{
-    Api, Libra, Marker, SharedSpark, State, Statement, Submit, until, until_some,
-};
+use libra_tests::harness::{Api, Marker, State, Statement, until, until_some};
 
-/// Time limit for a client that starts together with others on a busy machine.
-const TIME_LIMIT: Duration = Duration::from_secs(120);
+use crate::common::{TIME_LIMIT, begin};
+
 /// Longer than any test.
 const FOR_EVER_MS: u64 = 900_000;
-
-/// A coordinator with default settings on the shared Spark.
-async fn coordinator() -> Result<(SharedSpark, Libra)> {
-    let spark = SharedSpark::find()?;
-    let libra = Libra::on(&spark.address).start().await?;
-    Ok((spark, libra))
-}
 
 /// Waits for a statement that has the marker in its text and fulfils `wanted`.
 async fn statement_with(
@@ -56,8 +45,7 @@ async fn statement_with(
 
 /// Submits a statement by REST that keeps its slot until it is cancelled; returns its id.
 async fn occupy_slot(api: &Api) -> Result<String> {
-    let submit = Submit::sql(Marker::new().sleeping(FOR_EVER_MS));
-    let job = api.submit("default", &submit).await?.job_id;
+    let job = begin(api, &Marker::new().sleeping(FOR_EVER_MS)).await?;
     until("the statement to have a slot", TIME_LIMIT, || async {
         Ok(api.statement(&job).await?.state == State::Running)
     })

@@ -4,8 +4,8 @@ use anyhow::Result;
 use libra_tests::harness::{Libra, Marker, SharedSpark, State, Statement, until};
 use serde_json::json;
 
-use super::TIME_LIMIT;
 use super::clients::Notebook;
+use crate::common::TIME_LIMIT;
 
 /// Python functions for batches, rows and events. Spark calls each in a process of its own.
 const CALLBACKS: &str = "

@@ -1,4 +1,4 @@
-"""Works as Apache Superset does, with its own classes: `superset.py TOKEN HOST:PORT...`, of all coordinators.
+"""Works as Apache Superset does, with its own classes: `superset.py URL`.
 
 Each round tests the connection, lists what there is, and runs a query of SQL Lab and one of a chart. It prints a line,
 and the next round begins, until this process is killed. An error or a wrong result ends it.
@@ -8,11 +8,9 @@ import sys
 
 sys.path.pop(0)  # The folder of this file, which would hide the package `superset`.
 
-import asyncio
 import datetime
 import os
 import tempfile
-import threading
 import time
 import uuid
 
@@ -22,47 +20,6 @@ ROWS = f"""CREATE TABLE {TABLE} USING parquet AS
 SELECT id, IF(id % 2 = 0, 'it\\'s a \\\\', 'other') AS kind,
   TIMESTAMP'2026-01-01 00:00:00' + id * INTERVAL '1' HOUR AS `at time`
 FROM range(48)"""
-
-
-async def copy(reader, writer):
-    try:
-        while data := await reader.read(2**16):
-            writer.write(data)
-            await writer.drain()
-    except OSError:
-        pass  # One side has died. The other one hears of it.
-    finally:
-        writer.close()
-
-
-async def balance(coordinators, started):
-    """A load balancer: connects each client to the first coordinator that it reaches."""
-
-    async def serve(reader, writer):
-        for coordinator in coordinators:
-            try:
-                answers, requests = await asyncio.open_connection(*coordinator.rsplit(":", 1))
-            except OSError:
-                continue
-            await asyncio.gather(copy(reader, requests), copy(answers, writer))
-            return
-        writer.close()
-
-    server = await asyncio.start_server(serve, "127.0.0.1", 0)
-    started(server.sockets[0].getsockname()[1])
-    await server.serve_forever()
-
-
-def one_address(coordinators):
-    ports, ready = [], threading.Event()
-
-    def started(port):
-        ports.append(port)
-        ready.set()
-
-    threading.Thread(target=lambda: asyncio.run(balance(coordinators, started)), daemon=True).start()
-    ready.wait()
-    return f"127.0.0.1:{ports[0]}"
 
 
 def rounds(url):
@@ -119,10 +76,9 @@ def rounds(url):
         print(f"round: {time.monotonic() - begun:.1f} s", flush=True)
 
 
-token, *coordinators = sys.argv[1:]
 with tempfile.TemporaryDirectory() as home:
     os.environ |= {"SUPERSET_HOME": home, "SUPERSET_SECRET_KEY": "not a secret"}
     from superset.app import create_app
 
     with create_app().test_request_context():
-        rounds(f"spark+libra://token:{token}@{one_address(coordinators)}?tls=false")
+        rounds(sys.argv[1])

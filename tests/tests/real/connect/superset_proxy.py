@@ -12,6 +12,8 @@ import os
 import tempfile
 from pathlib import Path
 
+from libra_kit import DENIED, fails
+
 CONFIG = """
 WTF_CSRF_ENABLED = False
 SQLLAB_TIMEOUT = 300
@@ -19,7 +21,6 @@ DATA_CACHE_CONFIG = {"CACHE_TYPE": "SimpleCache"}
 FEATURE_FLAGS = {"CACHE_IMPERSONATION": True}
 """
 USERS = "alice", "bob", "mallory"
-DENIED = "LIBRA_PERMISSION_DENIED"
 
 
 def install():
@@ -74,12 +75,7 @@ def nothing_runs_without_a_user():
     from superset import db
     from superset.models.core import Database
 
-    try:
-        rows = db.session.query(Database).one().get_df("SELECT current_user()")
-    except Exception as error:
-        assert "X-Libra-User" in str(error), error
-    else:
-        raise AssertionError(rows)
+    fails(lambda: db.session.query(Database).one().get_df("SELECT current_user()"), "X-Libra-User")
 
 
 with tempfile.TemporaryDirectory() as home:

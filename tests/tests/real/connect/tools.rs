@@ -6,17 +6,27 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::{
-    Cluster, GroupProcess, Libra, Marker, Profile, SharedSpark, SparkServer, create_token, libra,
-    until,
+    Cluster, GroupProcess, Libra, Marker, Profile, SharedSpark, SparkServer, StatementList,
+    create_token, libra, until,
 };
+use libra_tests::scenarios::balancer::Balancer;
+use reqwest::Method;
 
-use super::TIME_LIMIT;
-use super::clients::{Client, file, java, java_with, variable};
+use super::clients::{file, java, java_with, variable};
+use crate::common::{TIME_LIMIT, output_of, python};
 use crate::rights::{ADMIN_TOKEN, with_logins};
 
 /// The columns that `cargo dev` gives this table.
 const ROWS: &str = "SELECT id, concat('name-', id) AS name, CAST(id * 1.25 AS decimal(12, 2)) AS amount, \
     date_add(DATE'2025-01-01', CAST(id % 365 AS int)) AS day FROM range(1, 1001)";
+
+async fn run_with_token(node: &Libra, token: &str, script: &str) -> Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, token)?;
+    let (url, path) = (node.api.base(), file.path().display().to_string());
+    let words = ["sql", "--url", url, "--token-file", &path, "-e", script];
+    libra(&words).await?.expect(0).map(drop)
+}
 
 #[tokio::test]
 async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> {
@@ -34,66 +44,46 @@ async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result
     let schema = format!("tools_{}", Marker::new());
     let tables =
         format!("CREATE SCHEMA {schema}; CREATE TABLE {schema}.mydata USING parquet AS {ROWS}");
-    let token_file = tempfile::NamedTempFile::new()?;
-    std::fs::write(&token_file, &token)?;
-    let path = token_file.path().display().to_string();
-    let (url, words) = (node.api.base(), ["--token-file", &path, "-e", &tables]);
-    let created = libra(&[&["sql", "--url", url], &words[..]].concat()).await?;
-    ensure!(created.code == 0, "{created:?}");
+    run_with_token(node, &token, &tables).await?;
 
-    let mut superset = Command::new(variable("LIBRA_TEST_SUPERSET")?.join("bin/python"));
-    superset.arg(file("superset.py")).arg(&token);
-    for id in cluster.ids() {
-        superset.arg(format!("127.0.0.1:{}", cluster.node(id)?.flight()));
-    }
+    let ports = (1..=3).map(|id| Ok(cluster.node(id)?.flight()));
+    let (balancer, address) = Balancer::start(ports.collect::<Result<_>>()?).await?;
+    let mut superset = python("LIBRA_TEST_SUPERSET", "connect/superset.py")?;
+    superset.arg(format!("spark+libra://token:{token}@{address}?tls=false"));
     let folder = tempfile::tempdir()?;
     let mut superset = GroupProcess::start("superset", superset, &folder.path().join("log"))?;
-    let node = cluster.node(2)?;
-    let dbeaver = |name: &str, mut command: Command, url: String| {
+    let dbeaver = |mut command: Command, url: String| {
         command
             .arg(file("DBeaver.java"))
             .args([&url, &token, &schema]);
-        Client::start(name, command)
+        tokio::spawn(output_of(command, 3 * TIME_LIMIT))
     };
     let flight_jar = variable("LIBRA_TEST_FLIGHT_JDBC")?;
     let flight = format!(
         "jdbc:arrow-flight-sql://127.0.0.1:{}?useEncryption=false",
         node.flight()
     );
-    let flight = dbeaver(
-        "DBeaver with Flight SQL",
-        java_with(flight_jar.as_os_str()),
-        flight,
-    )?;
+    let flight = dbeaver(java_with(flight_jar.as_os_str()), flight);
     // The driver uses TLS, except for this name.
     let connect = format!("jdbc:sc://localhost:{}/;token={token}", node.connect());
-    let connect = dbeaver("DBeaver with Spark Connect", java()?, connect)?;
+    let connect = dbeaver(java()?, connect);
 
-    // Superset uses the first node that answers.
+    // The balancer begins with the first node.
     until_rounds(&mut superset, 1).await?;
+    balancer.avoid(1);
     cluster.kill9(1)?;
     let rounds = rounds(&superset)?;
     until_rounds(&mut superset, rounds + 2).await?;
-    flight.succeeded().await?;
-    connect.succeeded().await?;
+    flight.await??;
+    connect.await??;
 
     // DBeaver has cancelled its long queries. They must have ended in Spark too.
     superset.kill()?;
-    let endpoint = format!("127.0.0.1:{}", cluster.node(2)?.grpc());
-    let list = ["admin", "--endpoint", &endpoint, "--token-file", &path]
-        .into_iter()
-        .chain([
-            "statements",
-            "list",
-            "--state",
-            "running",
-            "--output",
-            "json",
-        ]);
-    let list: Vec<_> = list.collect();
+    let api = cluster.api(2)?;
     until("all statements to end", TIME_LIMIT, || async {
-        let running = libra(&list).await?.json()?;
-        Ok(running["statements"].as_array().is_some_and(Vec::is_empty))
+        let request = api.request(Method::GET, "statements?state=running");
+        let running: StatementList = api.send(request.bearer_auth(&token)).await?.json(&[200])?;
+        Ok(running.statements.is_empty())
     })
     .await
 }
@@ -105,41 +95,20 @@ async fn long_real_superset_acts_for_its_users_without_an_administrators_token()
         .set("libra.rights", "on")
         .set("libra.security.proxies.superset.users", "alice,bob");
     let node = node.start().await?;
-    let token_file = tempfile::NamedTempFile::new()?;
-    std::fs::write(&token_file, ADMIN_TOKEN)?;
-    let path = token_file.path().display().to_string();
     // Bob would get the rows if his query ran as the proxy.
     let setup = "CREATE TABLE pay USING parquet AS SELECT 7 AS amount; \
         GRANT SELECT ON pay TO alice; GRANT SELECT ON pay TO superset";
-    libra(&[
-        "sql",
-        "--url",
-        node.api.base(),
-        "--token-file",
-        &path,
-        "-e",
-        setup,
-    ])
-    .await?
-    .expect(0)?;
+    run_with_token(&node, ADMIN_TOKEN, setup).await?;
 
     let token = create_token(&node, ADMIN_TOKEN, "superset", None).await?;
     let url = format!(
         "spark+libra://token:{token}@127.0.0.1:{}?tls=false",
         node.flight()
     );
-    let mut superset = Command::new(variable("LIBRA_TEST_SUPERSET")?.join("bin/python"));
-    superset.arg(file("superset_proxy.py")).arg(url);
-    let folder = tempfile::tempdir()?;
-    let mut superset = GroupProcess::start("superset", superset, &folder.path().join("log"))?;
+    let mut superset = python("LIBRA_TEST_SUPERSET", "connect/superset_proxy.py")?;
+    superset.arg(url);
     // Superset first installs itself.
-    let ended = superset.ended(4 * TIME_LIMIT).await;
-    ensure!(
-        ended.is_ok_and(|it| it.success()),
-        "{}",
-        superset.printed()?
-    );
-    Ok(())
+    output_of(superset, 3 * TIME_LIMIT).await.map(drop)
 }
 
 /// Number of rounds that Superset has finished.

@@ -1,9 +1,9 @@
 //! Two users of one Spark, who write and read the same tables.
 
 use anyhow::Result;
-use libra_tests::harness::{Marker, State, Submit, run_users};
+use libra_tests::harness::{Marker, State, run_users};
 
-use super::{TIME_LIMIT, coordinator};
+use crate::common::{TIME_LIMIT, begin, coordinator};
 
 #[tokio::test]
 async fn long_real_what_a_user_keeps_hides_no_rows_and_shows_none_of_others() -> Result<()> {
@@ -16,13 +16,11 @@ async fn long_real_what_a_user_keeps_hides_no_rows_and_shows_none_of_others() ->
 async fn real_a_statement_that_waits_for_a_table_can_be_cancelled() -> Result<()> {
     let (spark, libra) = coordinator().await?;
     let marker = Marker::new();
-    let create = |query: &str| Submit::sql(format!("CREATE TABLE waiting_{marker} AS {query}"));
-    let submit =
-        async |statement| anyhow::Ok(libra.api.submit("default", &statement).await?.job_id);
-    let first = submit(create(&marker.sleeping(600_000))).await?;
+    let create = |query: &str| format!("CREATE TABLE waiting_{marker} AS {query}");
+    let first = begin(&libra.api, &create(&marker.sleeping(600_000))).await?;
     spark.rest.until_running(marker, TIME_LIMIT).await?;
 
-    let second = submit(create("SELECT 1 AS id")).await?;
+    let second = begin(&libra.api, &create("SELECT 1 AS id")).await?;
     libra.api.cancel("default", &second).await?;
 
     assert_eq!(

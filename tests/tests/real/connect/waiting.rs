@@ -1,11 +1,12 @@
 //! Clients that wait for a slot.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Libra, Marker, SharedSpark, State, Submit, WaitReason, until};
+use libra_tests::harness::{Libra, Marker, SharedSpark, State, WaitReason, until};
 use serde_json::json;
 
 use super::clients::{Notebook, first_id};
-use super::{FOR_EVER_MS, TIME_LIMIT, occupy_slot, statement_with};
+use super::{FOR_EVER_MS, occupy_slot, statement_with};
+use crate::common::{TIME_LIMIT, begin};
 
 /// Fails unless the running cell ends with the error of a cancelled operation.
 async fn check_cancelled(notebook: &mut Notebook) -> Result<()> {
@@ -63,10 +64,7 @@ async fn real_a_client_waits_when_the_queue_is_full() -> Result<()> {
         .await?;
     let api = &libra.api;
     let running = occupy_slot(api).await?;
-    let queued = api
-        .submit("default", &Submit::sql("SELECT 1"))
-        .await?
-        .job_id;
+    let queued = begin(api, "SELECT 1").await?;
     let mut notebook = Notebook::at(&libra, "")?;
     let marker = Marker::new();
     notebook.begin(&first_id(&marker.sleeping(0))).await?;

@@ -1,7 +1,6 @@
 //! Libra and the real spark-submit against a fake Kubernetes API server, which only stores requests.
 
 use std::fs;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail, ensure};
 use axum::Router;
@@ -11,16 +10,17 @@ use axum::response::{IntoResponse, Response};
 use futures::StreamExt as _;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use libra_tests::harness::{Libra, Submit, until_some};
+use libra_tests::scene::NOWHERE;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use super::{TIME_LIMIT, UNREACHABLE_SPARK, create_session};
+use crate::common::{TIME_LIMIT, close_session, contains_all, create_session};
 
 /// A fake API server with at most one pod.
 #[derive(Clone, Default)]
 struct Kubernetes {
-    seen: Arc<Mutex<Seen>>,
+    seen: watch::Sender<Seen>,
     /// Until this is true, requests for the pod get no response. Only a watch returns the pod.
     shows_pod: watch::Sender<bool>,
 }
@@ -46,14 +46,7 @@ impl Kubernetes {
     }
 
     fn seen(&self) -> Seen {
-        self.seen
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
-    }
-
-    fn change(&self, change: impl FnOnce(&mut Seen)) {
-        change(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner));
+        self.seen.borrow().clone()
     }
 }
 
@@ -80,17 +73,21 @@ async fn answer(
     }
     let sent: Value = serde_json::from_slice(&body).unwrap_or_default();
     if !uri.path().contains("/pods") && sent.is_object() {
-        kubernetes.change(|seen| seen.others.push(sent.clone()));
+        kubernetes
+            .seen
+            .send_modify(|seen| seen.others.push(sent.clone()));
     } else if method == Method::POST && uri.query() != Some("dryRun=All") {
         let mut pod = sent;
         pod["metadata"]["uid"] = json!("u-1");
         pod["metadata"]["namespace"] = json!("default");
         pod["status"] = json!({"phase": "Pending"});
-        kubernetes.change(|seen| seen.pod = pod.clone());
+        kubernetes.seen.send_modify(|seen| seen.pod = pod.clone());
         return of_json(StatusCode::CREATED, &pod);
     }
     if method == Method::DELETE {
-        kubernetes.change(|seen| seen.deleted.push(uri.path().to_owned()));
+        kubernetes
+            .seen
+            .send_modify(|seen| seen.deleted.push(uri.path().to_owned()));
     }
     let pod = kubernetes.seen().pod;
     let watches = uri
@@ -143,9 +140,7 @@ async fn a_server_gets_its_pod_and_its_settings_without_spark_submit() -> Result
         "{files}"
     );
     let settings = files["data"]["spark.properties"].to_string();
-    for expected in ["spark.driver.memory=2g", "spark.task.cpus=3"] {
-        ensure!(settings.contains(expected), "{settings}");
-    }
+    contains_all(&settings, &["spark.driver.memory=2g", "spark.task.cpus=3"])?;
     ensure!(!settings.contains("a-token"), "{settings}");
     Ok(())
 }
@@ -170,7 +165,7 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
     let master = format!("k8s://{}", kubernetes.start().await?);
     conf["spark.kubernetes.container.image"] = "whereq/libra-spark:4.3.0".into();
     conf["spark.kubernetes.authenticate.submission.oauthToken"] = "a-token".into();
-    let libra = Libra::on(UNREACHABLE_SPARK)
+    let libra = Libra::on(NOWHERE)
         .set("libra.session.mode", "ISOLATED")
         .set("spark.launch.master", master)
         .set("spark.launch.spark-home", home)
@@ -178,7 +173,7 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
         .start()
         .await?;
     let conf = json!({"sessionId": "ann", "conf": {"spark.driver.memory": "2g"}});
-    create_session(&libra.api, &conf).await?.expect(&[201])?;
+    create_session(&libra.api, &conf).await?;
     let queued = libra.api.submit("ann", &Submit::sql("SELECT 1")).await?;
 
     let pod = until_some("the pod to be pending", TIME_LIMIT, || async {
@@ -190,16 +185,14 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
     .await?;
     let container = &pod["spec"]["containers"][0];
     let arguments = container["args"].to_string();
-    for expected in [
-        "org.libra.spark.ServerDriver",
-        "local:///opt/libra/libra-spark.jar",
-        libra.api.base(),
-    ] {
-        ensure!(
-            arguments.contains(expected),
-            "{expected} is not in {arguments}"
-        );
-    }
+    contains_all(
+        &arguments,
+        &[
+            "org.libra.spark.ServerDriver",
+            "local:///opt/libra/libra-spark.jar",
+            libra.api.base(),
+        ],
+    )?;
     ensure!(
         container["image"] == "whereq/libra-spark:4.3.0",
         "{container}"
@@ -220,12 +213,7 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
 
     // A session that is closed before its driver runs leaves no pod, even if spark-submit has not yet reported the
     // name of the pod.
-    let path = "sessions/ann";
-    libra
-        .api
-        .send(libra.api.request(Method::DELETE, path))
-        .await?
-        .expect(&[204])?;
+    close_session(&libra.api, "ann").await?;
     kubernetes.shows_pod.send_replace(true);
     let name = pod["metadata"]["name"]
         .as_str()

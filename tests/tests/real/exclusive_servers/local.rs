@@ -4,11 +4,11 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{Libra, State, Submit, sleep_for, until};
-use reqwest::Method;
+use libra_tests::harness::{Libra, Submit, sleep_for, until};
+use libra_tests::scene::NOWHERE;
 use serde_json::json;
 
-use super::{TIME_LIMIT, UNREACHABLE_SPARK, create_session};
+use crate::common::{TIME_LIMIT, close_session, create_session, run_in};
 
 /// Process ids of the drivers that report to this coordinator.
 fn driver_pids(libra: &Libra) -> Result<Vec<u32>> {
@@ -33,7 +33,7 @@ fn driver_pids(libra: &Libra) -> Result<Vec<u32>> {
 /// Starts a coordinator whose drivers outlive it for this time.
 async fn start(outlives_minutes: f64) -> Result<Libra> {
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
-    Libra::on(UNREACHABLE_SPARK)
+    Libra::on(NOWHERE)
         .set("libra.session.mode", "ISOLATED")
         .set("spark.launch.master", "local[2]")
         .set("spark.launch.spark-home", home)
@@ -52,32 +52,22 @@ async fn real_a_local_driver_survives_a_coordinator_restart_and_ends_with_its_se
     let mut libra = start(1.0).await?;
     let conf = json!({"spark.pyspark.python": "/opt/python"});
     let ann = json!({"sessionId": "ann", "conf": conf});
-    create_session(&libra.api, &ann).await?.expect(&[201])?;
+    create_session(&libra.api, &ann).await?;
     let view = "CREATE TEMP VIEW mine AS SELECT reflect('java.lang.System', 'getenv', 'PYSPARK_PYTHON') AS x";
-    let view = Submit::sql(view);
-    let made = libra.api.run("ann", &view, TIME_LIMIT).await?;
-    ensure!(made.state == State::Succeeded, "{:?}", made.error);
+    run_in(&libra.api, "ann", view).await?;
     let before = libra.api.server_of("ann").await?;
 
     // The session survives a restart of the coordinator.
     libra.kill()?;
     libra.start().await?;
-    let read = libra
-        .api
-        .run("ann", &Submit::sql("SELECT x FROM mine"), TIME_LIMIT)
-        .await?;
-    ensure!(read.state == State::Succeeded, "{:?}", read.error);
+    let read = run_in(&libra.api, "ann", "SELECT x FROM mine").await?;
     ensure!(read.rows()[0][0] == "/opt/python", "{read:?}");
     let after = libra.api.server_of("ann").await?;
     ensure!(before["appId"].is_string() && before["appId"] == after["appId"]);
 
     // A closed session leaves no driver.
     ensure!(driver_pids(&libra)?.len() == 1);
-    libra
-        .api
-        .send(libra.api.request(Method::DELETE, "sessions/ann"))
-        .await?
-        .expect(&[204])?;
+    close_session(&libra.api, "ann").await?;
     until("the driver to end with its session", TIME_LIMIT, || async {
         Ok(driver_pids(&libra)?.is_empty())
     })

@@ -5,22 +5,13 @@ mod local;
 mod refused;
 mod yarn;
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use libra_tests::harness::{Api, Cluster, Reply, Standalone, State, Submit, until};
-use reqwest::Method;
-use serde_json::{Value, json};
+use libra_tests::harness::{Cluster, Standalone, State, Submit, until};
+use libra_tests::scene::NOWHERE;
+use serde_json::json;
 
-/// Long, because six Java processes start at once on two cores.
-const TIME_LIMIT: Duration = Duration::from_secs(180);
-const UNREACHABLE_SPARK: &str = "sc://127.0.0.1:1";
-
-async fn create_session(api: &Api, body: &Value) -> Result<Reply> {
-    api.send(api.request(Method::POST, "sessions").json(body))
-        .await
-}
+use crate::common::{TIME_LIMIT, close_session, contains_all, create_session, finish, run_in};
 
 /// Each session has its own server, and a fault in one does not affect the other: the first loses its driver, the
 /// second its coordinator.
@@ -30,34 +21,20 @@ async fn long_real_a_fault_of_one_exclusive_server_does_not_affect_another() -> 
     let sessions: &[(&str, u32)] = &[("ann", 512), ("bob", 576)];
     let spark = Standalone::start(16, 16).await?;
     let mut cluster = spark
-        .configure_cluster(Cluster::on(UNREACHABLE_SPARK).isolated(5))
+        .configure_cluster(Cluster::on(NOWHERE).isolated(5))
         .start()
         .await?;
     let api = cluster.api(1)?.clone();
     for &(id, memory) in sessions {
         let conf = json!({"spark.executor.memory": format!("{memory}m"), "spark.sql.shuffle.partitions": "3"});
-        let made = create_session(&api, &json!({"sessionId": id, "conf": conf})).await?;
-        ensure!(made.status == 201, "{}", made.text());
+        create_session(&api, &json!({"sessionId": id, "conf": conf})).await?;
     }
     let refused = json!({"conf": {"spark.master": "local"}});
-    let refused = create_session(&api, &refused).await?;
-    ensure!(
-        refused.status == 400 && refused.text().contains("conf.spark.master"),
-        "{}",
-        refused.text()
-    );
+    let refused = create_session(&api, &refused).await.unwrap_err();
+    contains_all(&refused.to_string(), &["status 400", "conf.spark.master"])?;
 
     // Spark's master and Libra show the requested executors of each session.
-    try_join_all(sessions.iter().map(|(id, _)| {
-        let api = &api;
-        async move {
-            let first = Submit::sql("SELECT 1");
-            let first = api.run(id, &first, TIME_LIMIT).await?;
-            ensure!(first.state == State::Succeeded, "{id}: {:?}", first.error);
-            Ok(())
-        }
-    }))
-    .await?;
+    try_join_all(sessions.iter().map(|(id, _)| run_in(&api, id, "SELECT 1"))).await?;
     for &(id, memory) in sessions {
         until(&format!("two executors of {id}"), TIME_LIMIT, || async {
             let view = spark.view().await?;
@@ -78,8 +55,7 @@ async fn long_real_a_fault_of_one_exclusive_server_does_not_affect_another() -> 
 
     // One driver dies: its session continues on another server, and the query runs again there.
     let long = Submit::sql("SELECT reflect('java.lang.Thread', 'sleep', bigint(12000))");
-    let repeat = Submit::sql("SET spark.libra.repeatQueriesWithCode = true");
-    api.run("ann", &repeat, TIME_LIMIT).await?;
+    run_in(&api, "ann", "SET spark.libra.repeatQueriesWithCode = true").await?;
     let mut running = Vec::new();
     for (id, _) in sessions {
         running.push(api.submit(id, &long).await?.job_id);
@@ -97,8 +73,7 @@ async fn long_real_a_fault_of_one_exclusive_server_does_not_affect_another() -> 
     cluster.kill9(owner)?;
     let api = cluster.any()?.clone();
     for job in &running {
-        let ended = api.ended(job, TIME_LIMIT).await?;
-        ensure!(ended.state == State::Succeeded, "{job}: {:?}", ended.error);
+        finish(&api, job).await?;
     }
     let after = api.session("bob").await?;
     ensure!(after.epoch > before.epoch && after.server == before.server);
@@ -110,10 +85,7 @@ async fn long_real_a_fault_of_one_exclusive_server_does_not_affect_another() -> 
     );
 
     for (id, _) in sessions {
-        let deleted = api
-            .send(api.request(Method::DELETE, &format!("sessions/{id}")))
-            .await?;
-        ensure!(deleted.status == 204, "{}", deleted.text());
+        close_session(&api, id).await?;
     }
     spark.until_empty(TIME_LIMIT).await
 }

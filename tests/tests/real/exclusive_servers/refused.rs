@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Libra, SessionState, Standalone, Submit, until_some};
-use reqwest::Method;
+use libra_tests::scene::NOWHERE;
 use serde_json::json;
 
-use super::{TIME_LIMIT, UNREACHABLE_SPARK, create_session};
+use crate::common::{TIME_LIMIT, close_session, create_session};
 
 const FALLBACK: &str = "so spark-submit launches a server";
 
@@ -23,13 +23,10 @@ async fn long_real_a_full_cluster_is_waited_for_and_wrong_settings_end_with_spar
 
 /// Returns the log of the coordinator.
 async fn wait_and_fail(spark: &Standalone) -> Result<String> {
-    let libra = spark
-        .configure_node(Libra::on(UNREACHABLE_SPARK))
-        .start()
-        .await?;
+    let libra = spark.configure_node(Libra::on(NOWHERE)).start().await?;
     // No worker has this much memory.
     let large = json!({"sessionId": "large", "conf": {"spark.driver.memory": "100g"}});
-    create_session(&libra.api, &large).await?.expect(&[201])?;
+    create_session(&libra.api, &large).await?;
     let queued = libra.api.submit("large", &Submit::sql("SELECT 1")).await?;
     let waits_for = until_some("the session to say that it waits", TIME_LIMIT, || async {
         let shown = libra.api.server_of("large").await?;
@@ -39,7 +36,7 @@ async fn wait_and_fail(spark: &Standalone) -> Result<String> {
     ensure!(waits_for.contains("worker"), "{waits_for}");
 
     let wrong = json!({"sessionId": "wrong", "conf": {"spark.executor.memory": "a lot"}});
-    create_session(&libra.api, &wrong).await?.expect(&[201])?;
+    create_session(&libra.api, &wrong).await?;
     let failed = until_some("the session to fail", TIME_LIMIT, || async {
         let session = libra.api.session("wrong").await?;
         Ok((session.state == SessionState::Failed).then_some(session))
@@ -53,19 +50,8 @@ async fn wait_and_fail(spark: &Standalone) -> Result<String> {
     );
 
     // A waiting driver does not start after its session has closed.
-    libra
-        .api
-        .send(libra.api.request(Method::DELETE, "sessions/large"))
-        .await?
-        .expect(&[204])?;
-    ensure!(
-        libra
-            .api
-            .ended(&queued.job_id, TIME_LIMIT)
-            .await?
-            .state
-            .has_ended()
-    );
+    close_session(&libra.api, "large").await?;
+    libra.api.ended(&queued.job_id, TIME_LIMIT).await?;
     spark.until_empty(TIME_LIMIT).await?;
     libra.log()
 }

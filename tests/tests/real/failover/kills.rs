@@ -1,15 +1,20 @@
 //! `kill -9` while Spark runs a statement.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Marker, SharedSpark, Submit, until};
+use libra_tests::harness::{Cluster, Marker, Profile, SharedSpark, Submit, until};
+use libra_tests::scene::{session_owned_by, succeeded};
 use serde_json::json;
 
-use super::{TIME_LIMIT, session_owned_by, succeeded, three_nodes};
+use crate::common::{TIME_LIMIT, run_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_a_statement_outlives_the_owner_of_its_session() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let mut cluster = three_nodes(&spark).start().await?;
+    // Patient timings, because Spark takes the processors.
+    let cluster = Cluster::on(&spark.address)
+        .isolated(40)
+        .profile(Profile::Patient);
+    let mut cluster = cluster.start().await?;
     let owner = cluster.others(cluster.leader().await?)[0];
     let session = session_owned_by(&cluster, owner).await?;
     let marker = Marker::new();
@@ -33,8 +38,7 @@ async fn real_a_statement_outlives_the_owner_of_its_session() -> Result<()> {
         } else {
             format!("new-{id}")
         };
-        let submit = Submit::sql(other.sleeping(1));
-        succeeded(&api.run(&in_session, &submit, TIME_LIMIT).await?)?;
+        run_in(api, &in_session, &other.sleeping(1)).await?;
         spark.rest.ran(other, 1).await?;
     }
     for id in &ids {

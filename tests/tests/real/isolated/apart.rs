@@ -5,7 +5,8 @@ use futures::future::try_join_all;
 use libra_tests::harness::{SessionState, State, Submit};
 use serde_json::json;
 
-use super::{TIME_LIMIT, isolated, logged_once, post_session, run, until_state};
+use super::{isolated, logged_once, until_state};
+use crate::common::{TIME_LIMIT, create_session, run_in};
 
 #[tokio::test]
 async fn real_alice_and_bob_have_views_and_settings_of_their_own() -> Result<()> {
@@ -14,12 +15,12 @@ async fn real_alice_and_bob_have_views_and_settings_of_their_own() -> Result<()>
     let users = ["user-alice", "user-bob"];
     try_join_all(users.map(|user| async move {
         let code = format!("CREATE TEMPORARY VIEW mydata AS SELECT '{user}' AS who");
-        run(api, user, &code).await
+        run_in(api, user, &code).await
     }))
     .await?;
     // The same query in each session, as in the guide.
     for user in users {
-        let statement = run(api, user, "SELECT * FROM mydata").await?;
+        let statement = run_in(api, user, "SELECT * FROM mydata").await?;
         assert_eq!(statement.session_id, user);
         assert_eq!(statement.rows(), [vec![json!(user)]]);
     }
@@ -29,10 +30,10 @@ async fn real_alice_and_bob_have_views_and_settings_of_their_own() -> Result<()>
         "user": "carol",
         "conf": { "spark.sql.shuffle.partitions": "7", "spark.sql.session.timeZone": "Asia/Tokyo" },
     });
-    post_session(api, &made).await?.expect(&[201])?;
+    create_session(api, &made).await?;
     let settings = "SELECT current_timezone(), TIMESTAMP '2026-01-01 00:00:00'";
     let rows = |text: &str, time: &str| vec![vec![json!(text), json!(time)]];
-    let carol = run(api, "user-carol", settings).await?;
+    let carol = run_in(api, "user-carol", settings).await?;
     assert_eq!(
         carol.user, "anonymous",
         "the statement's sender, not the session's"
@@ -40,9 +41,9 @@ async fn real_alice_and_bob_have_views_and_settings_of_their_own() -> Result<()>
     let tokyo = rows("Asia/Tokyo", "2025-12-31T15:00:00Z");
     assert_eq!(carol.rows(), tokyo, "{:?}", carol.rows());
     let partitions = "SET spark.sql.shuffle.partitions";
-    let carol = run(api, "user-carol", partitions).await?;
+    let carol = run_in(api, "user-carol", partitions).await?;
     assert_eq!(carol.rows()[0][1], json!("7"));
-    let alice = run(api, "user-alice", partitions).await?;
+    let alice = run_in(api, "user-alice", partitions).await?;
     assert_ne!(alice.rows()[0][1], json!("7"));
 
     let missing = Submit::sql("SELECT * FROM mydata");
@@ -75,7 +76,7 @@ async fn real_a_session_with_an_invalid_setting_fails_and_names_it() -> Result<(
         "sessionId": "wrong",
         "conf": { "spark.sql.shuffle.partitions": "many" },
     });
-    post_session(api, &body).await?.expect(&[201])?;
+    create_session(api, &body).await?;
     let failed = until_state(api, "wrong", SessionState::Failed).await?;
     let error = failed.error.context("no error")?.message;
     assert!(error.contains("spark.sql.shuffle.partitions"), "{error}");

@@ -6,23 +6,21 @@ use anyhow::Result;
 use libra_tests::harness::{Marker, SessionState, SharedSpark, State, Submit};
 use serde_json::json;
 
-use super::{
-    TIME_LIMIT, delete_session, isolated, logged, logged_once, post_session, result, run,
-    until_state,
-};
+use super::{isolated, logged, logged_once, until_state};
+use crate::common::{TIME_LIMIT, close_session, create_session, result, run_in};
 
 #[tokio::test]
 async fn real_a_closed_session_keeps_its_results_and_opens_anew() -> Result<()> {
     let spark = SharedSpark::find()?;
     let libra = isolated()?.start().await?;
     let api = &libra.api;
-    run(
+    run_in(
         api,
         "user-alice",
         "CREATE TEMPORARY VIEW mine AS SELECT 42 AS answer",
     )
     .await?;
-    let old = run(api, "user-alice", "SELECT answer, uuid() FROM mine").await?;
+    let old = run_in(api, "user-alice", "SELECT answer, uuid() FROM mine").await?;
     let (shown, read) = result(api, &old).await?;
     let open = api.session("user-alice").await?;
 
@@ -30,12 +28,12 @@ async fn real_a_closed_session_keeps_its_results_and_opens_anew() -> Result<()> 
     let running = Submit::sql(marker.sleeping(60_000));
     let running = api.submit("user-alice", &running).await?;
     spark.rest.until_running(marker, TIME_LIMIT).await?;
-    delete_session(api, "user-alice").await?;
+    close_session(api, "user-alice").await?;
     let cancelled = api.ended(&running.job_id, TIME_LIMIT).await?;
     assert_eq!(cancelled.state, State::Cancelled, "{cancelled:?}");
     let closed = until_state(api, "user-alice", SessionState::Closed).await?;
     assert_eq!(closed.epoch, open.epoch);
-    delete_session(api, "user-alice").await?;
+    close_session(api, "user-alice").await?;
     let line = logged_once(&libra, "session closed", "user-alice").await?;
     assert!(line.contains("reason=\"closed by request\""), "{line}");
     assert_eq!(result(api, &old).await?, (shown.clone(), read.clone()));
@@ -69,9 +67,9 @@ async fn real_idle_sessions_are_gone_after_the_timeout_and_busy_ones_are_not() -
         .await?;
     let api = &libra.api;
     let never = json!({ "sessionId": "patient", "timeoutMinutes": 0 });
-    post_session(api, &never).await?.expect(&[201])?;
+    create_session(api, &never).await?;
     let began = Instant::now();
-    let old = run(api, "user-bob", "SELECT 'old', uuid()").await?;
+    let old = run_in(api, "user-bob", "SELECT 'old', uuid()").await?;
     let read = result(api, &old).await?;
     let busy = Submit::sql(Marker::new().sleeping(7_000));
     let busy = api.submit("user-busy", &busy).await?;
@@ -88,7 +86,7 @@ async fn real_idle_sessions_are_gone_after_the_timeout_and_busy_ones_are_not() -
     assert_eq!(api.session("patient").await?.state, SessionState::Idle);
     assert_eq!(logged(&libra, "session closed", "patient")?, [""; 0]);
 
-    run(api, "user-bob", "SELECT 'new'").await?;
+    run_in(api, "user-bob", "SELECT 'new'").await?;
     let anew = api.session("user-bob").await?;
     assert_eq!(anew.epoch, 2, "{anew:?}");
     Ok(())

@@ -10,44 +10,17 @@ mod apart;
 mod ends;
 mod modes;
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use libra_tests::harness::{
-    Api, Libra, LibraBuilder, Reply, Session, SessionState, SharedSpark, until_some,
+    Api, Libra, LibraBuilder, Session, SessionState, SharedSpark, until_some,
 };
-use libra_tests::harness::{State, Statement, Submit};
-use reqwest::Method;
-use serde_json::Value;
 
-/// Time limit for a statement of 1 s, even on a busy machine.
-const TIME_LIMIT: Duration = Duration::from_secs(60);
+use crate::common::TIME_LIMIT;
+
 const MODE: &str = "LIBRA_SESSION_MODE";
 
 fn isolated() -> Result<LibraBuilder> {
     Ok(Libra::on(&SharedSpark::find()?.address).env(MODE, "ISOLATED"))
-}
-
-/// Runs one statement, which must succeed.
-async fn run(api: &Api, session: &str, sql: &str) -> Result<Statement> {
-    let ended = api.run(session, &Submit::sql(sql), TIME_LIMIT).await?;
-    ensure!(
-        ended.state == State::Succeeded,
-        "{sql} in {session}: {:?}",
-        ended.error
-    );
-    Ok(ended)
-}
-
-async fn post_session(api: &Api, body: &Value) -> Result<Reply> {
-    api.send(api.request(Method::POST, "sessions").json(body))
-        .await
-}
-
-async fn delete_session(api: &Api, id: &str) -> Result<()> {
-    let path = format!("sessions/{id}");
-    let reply = api.send(api.request(Method::DELETE, &path)).await?;
-    reply.expect(&[204]).map(drop)
 }
 
 async fn until_state(api: &Api, id: &str, state: SessionState) -> Result<Session> {
@@ -79,17 +52,4 @@ async fn logged_once(libra: &Libra, what: &str, session: &str) -> Result<String>
     ensure!(all.len() == 1, "{all:?}");
     ensure!(line.contains(" INFO "), "{line}");
     Ok(line)
-}
-
-/// Everything that a client can read of a statement's result.
-async fn result(api: &Api, statement: &Statement) -> Result<(Statement, Vec<bytes::Bytes>)> {
-    let job = &statement.job_id;
-    let path = format!("sessions/{}/statements/{job}", statement.session_id);
-    let mut shown: Statement = api.get(&path).await?.json(&[200])?;
-    // It is recorded some seconds after the end.
-    shown.usage = None;
-    let pages = api.pages(job, 100).await?;
-    let mut all: Vec<_> = pages.into_iter().map(|(_, bytes)| bytes).collect();
-    all.push(api.arrow(job).await?);
-    Ok((shown, all))
 }

@@ -3,7 +3,8 @@
 use anyhow::{Result, ensure};
 use libra_tests::harness::{SessionState, State, Submit};
 
-use super::{MODE, TIME_LIMIT, isolated, logged_once, result, run, until_state};
+use super::{MODE, isolated, logged_once, until_state};
+use crate::common::{result, run, run_in, try_run};
 
 #[tokio::test]
 async fn real_switching_the_mode_closes_the_others_sessions_and_keeps_results() -> Result<()> {
@@ -11,8 +12,8 @@ async fn real_switching_the_mode_closes_the_others_sessions_and_keeps_results() 
     libra.set_env(MODE, Some("SHARED"));
     libra.start().await?;
     let view = "CREATE TEMPORARY VIEW kept AS SELECT 42 AS answer";
-    run(&libra.api, "default", view).await?;
-    let shared = run(&libra.api, "default", "SELECT answer, uuid() FROM kept").await?;
+    run(&libra.api, view).await?;
+    let shared = run(&libra.api, "SELECT answer, uuid() FROM kept").await?;
     let of_shared = result(&libra.api, &shared).await?;
     let before = libra.api.session("default").await?;
     libra.stop().await?;
@@ -27,7 +28,7 @@ async fn real_switching_the_mode_closes_the_others_sessions_and_keeps_results() 
         "{line}"
     );
     assert_eq!(result(&libra.api, &shared).await?, of_shared);
-    let alice = run(&libra.api, "user-alice", "SELECT 'alice', uuid()").await?;
+    let alice = run_in(&libra.api, "user-alice", "SELECT 'alice', uuid()").await?;
     let of_alice = result(&libra.api, &alice).await?;
     libra.stop().await?;
 
@@ -41,8 +42,7 @@ async fn real_switching_the_mode_closes_the_others_sessions_and_keeps_results() 
         .try_submit("user-alice", &Submit::sql("SELECT 1"), 0)
         .await?;
     assert_eq!(refused.problem(404)?.code, "session-not-found");
-    let gone = Submit::sql("SELECT answer FROM kept");
-    let gone = libra.api.run("default", &gone, TIME_LIMIT).await?;
+    let gone = try_run(&libra.api, "SELECT answer FROM kept").await?;
     assert_eq!(gone.state, State::Failed, "a new Spark session: {gone:?}");
     let default = libra.api.session("default").await?;
     assert_eq!(default.mode, "SHARED");

@@ -3,25 +3,20 @@
 //! Needs what `tests/run all` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_AIRFLOW` and
 //! `LIBRA_TEST_LIVY_DBT`.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Cluster, GroupProcess, SharedSpark, python_with_kit};
+use anyhow::{Context as _, Result};
+use libra_tests::harness::{Cluster, SharedSpark};
+
+use crate::common::{output_of, python};
 
 /// Airflow and three Spark drivers start, on a busy machine.
 const TIME_LIMIT: Duration = Duration::from_secs(900);
 /// Time between two kills, in seconds.
 const PAUSE: &str = "8";
 
-fn python(variable: &str) -> Result<PathBuf> {
-    let folder = std::env::var_os(variable);
-    let folder = folder.with_context(|| format!("{variable} is not set: run `tests/run all`"))?;
-    Ok(Path::new(&folder).join("bin/python"))
-}
-
 /// Runs a script with the addresses of all coordinators, while coordinators are killed between two calls.
-async fn run(script: &str, variable: &str) -> Result<()> {
+async fn run(script: &str, variable: &'static str) -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address)
         .set("libra.batches.master", "local[2]")
@@ -35,15 +30,10 @@ async fn run(script: &str, variable: &str) -> Result<()> {
         nodes.push(format!("{}:{watchdog}", node.livy()));
     }
     let folder = tempfile::tempdir()?;
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/livy");
-    let mut command = python_with_kit(&python(variable)?);
-    command.arg(scripts.join(script)).arg(folder.path());
+    let mut command = python(variable, &format!("livy/{script}"))?;
+    command.arg(folder.path());
     command.args([nodes.join(",").as_str(), PAUSE]);
-    let mut process = GroupProcess::start(script, command, &folder.path().join("log"))?;
-    let ended = process.ended(TIME_LIMIT).await;
-    let succeeded = ended.is_ok_and(|status| status.success());
-    ensure!(succeeded, "{}", process.printed()?);
-    Ok(())
+    output_of(command, TIME_LIMIT).await.map(drop)
 }
 
 #[tokio::test]

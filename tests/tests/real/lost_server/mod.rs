@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join;
-use libra_tests::harness::{GroupProcess, Libra, SparkServer, libra, pyspark, until, until_some};
+use libra_tests::harness::{GroupProcess, Libra, SparkServer, pyspark, until, until_some};
 use serde_json::Value;
+
+use crate::common::admin;
 
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 const SCRIPT: &str = concat!(
@@ -49,16 +51,17 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
     let mut users = GroupProcess::start("users", command, &folder.path().join("log"))?;
     until_printed(&mut users, "busy", 1).await?;
 
-    let (admin, address) = (format!("127.0.0.1:{}", node.grpc()), other.address());
-    let change_server = async |command, name| {
-        let output = libra(&["admin", "--endpoint", &admin, "servers", command, name]).await?;
-        output.expect(0).map(drop)
-    };
     let drained = used.address();
-    change_server("add", &address).await?;
-    change_server("drain", &drained).await?;
+    admin(&node, &format!("servers add {}", other.address()))
+        .await?
+        .expect(0)?;
+    admin(&node, &format!("servers drain {drained}"))
+        .await?
+        .expect(0)?;
     until_printed(&mut users, "ready", 1).await?;
-    change_server("undrain", &drained).await?;
+    admin(&node, &format!("servers undrain {drained}"))
+        .await?
+        .expect(0)?;
     std::mem::swap(&mut used, &mut other);
     for loss in 1..=losses {
         if loss <= moves {

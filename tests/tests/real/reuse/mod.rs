@@ -4,10 +4,11 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{
-    Api, Cluster, Libra, Profile, SparkBuilder, SparkServer, Statement, Submit, until,
+    Api, Cluster, Libra, Profile, SparkBuilder, SparkServer, Submit, until,
 };
-use libra_tests::scene::{TIME_LIMIT, session_owned_by, succeeded};
+use libra_tests::scene::{TIME_LIMIT, session_owned_by};
 
+use crate::common::{run, run_in};
 use crate::rights::run_with_rights;
 
 const QUERY: &str = "SELECT id FROM numbers ORDER BY id";
@@ -43,12 +44,6 @@ async fn long_real_reuse_is_right_with_kept_file_lists_and_without_inline_result
     run_attacks(spark, "0", "--long").await
 }
 
-async fn run(api: &Api, session: &str, sql: &str) -> Result<Statement> {
-    let statement = api.run(session, &Submit::sql(sql), 3 * TIME_LIMIT).await?;
-    succeeded(&statement)?;
-    Ok(statement)
-}
-
 #[tokio::test]
 async fn long_real_an_unknown_extension_prevents_reuse() -> Result<()> {
     // Spark only warns of an extension whose class is missing.
@@ -57,12 +52,11 @@ async fn long_real_an_unknown_extension_prevents_reuse() -> Result<()> {
     let node = Libra::on(&spark.address()).start().await?;
     run(
         &node.api,
-        "default",
         "CREATE TABLE numbers USING parquet AS SELECT 1 AS id",
     )
     .await?;
     for _ in 0..2 {
-        let reason = run(&node.api, "default", QUERY).await?.not_reused;
+        let reason = run(&node.api, QUERY).await?.not_reused;
         ensure!(reason.is_some_and(|it| it.contains("org.example.Checks")));
     }
     Ok(())
@@ -90,7 +84,7 @@ async fn long_real_followers_and_reused_results_outlive_their_coordinators() -> 
         session_owned_by(&cluster, 2).await?,
     );
     let api = cluster.api(3)?.clone();
-    run(
+    run_in(
         &api,
         &first,
         "CREATE TABLE numbers USING parquet AS SELECT id FROM range(5000)",
@@ -156,7 +150,7 @@ async fn long_real_followers_and_reused_results_outlive_their_coordinators() -> 
     cluster.start_all()?;
     cluster.wait_ready().await?;
     for reused in [None, Some(true)] {
-        let statement = run(&api, &second, QUERY).await?;
+        let statement = run_in(&api, &second, QUERY).await?;
         ensure!(
             statement.reused == reused && api.csv(&statement.job_id).await? == rows,
             "{statement:?}"

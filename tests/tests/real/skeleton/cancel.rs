@@ -1,9 +1,9 @@
 //! Cancelling statements that write.
 
 use anyhow::Result;
-use libra_tests::harness::{Libra, SparkServer, Submit, until};
+use libra_tests::harness::{Libra, SparkServer, until};
 
-use super::{TIME_LIMIT, run};
+use crate::common::{TIME_LIMIT, begin, run};
 
 /// Each task of a JDBC write commits its own rows. Those of a Parquet write do not.
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn long_real_without_the_plug_in_a_cancelled_jdbc_write_has_an_unknown_out
         // The first task ends at once, and the second one sleeps.
         let sleeps = "reflect('java.lang.Thread', 'sleep', id * 600000) IS NOT NULL";
         let insert = format!("INSERT INTO {table} SELECT id FROM range(0, 2, 1, 2) WHERE {sleeps}");
-        let insert = api.submit("default", &Submit::sql(insert)).await?.job_id;
+        let insert = begin(api, &insert).await?;
         until("the first task to end", TIME_LIMIT, || {
             ui.has_partly_completed_stage()
         })

@@ -6,7 +6,7 @@ use libra_tests::harness::{Api, Statement};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{TIME_LIMIT, assert_succeeded, run, start_coordinator};
+use crate::common::{coordinator, finish, run};
 
 /// Submits a request body from the guide, without URL parameters, and waits for the end of the statement.
 async fn submit_and_wait(api: &Api, body: Value) -> Result<Statement> {
@@ -15,12 +15,12 @@ async fn submit_and_wait(api: &Api, body: Value) -> Result<Statement> {
         .send(api.request(Method::POST, path).json(&body))
         .await?;
     let accepted: Statement = reply.json(&[200, 202])?;
-    api.ended(&accepted.job_id, TIME_LIMIT).await
+    finish(api, &accepted.job_id).await
 }
 
 #[tokio::test]
 async fn real_guide_three_terminals_answer_rightly_in_their_pools() -> Result<()> {
-    let (_spark, libra) = start_coordinator().await?;
+    let (_spark, libra) = coordinator().await?;
     let api = &libra.api;
     // The tests' Spark has no optimizing compiler. There, ANSI's overflow checks of a billion rows take minutes.
     run(api, "SET spark.sql.ansi.enabled = false").await?;
@@ -43,7 +43,6 @@ async fn real_guide_three_terminals_answer_rightly_in_their_pools() -> Result<()
     .await?;
 
     for (statement, (code, pool, value)) in ended.iter().zip(&cases) {
-        assert_succeeded(statement);
         assert_eq!(statement.session_id, "default");
         assert_eq!(
             (statement.code.as_str(), statement.pool.as_str()),

@@ -1,12 +1,11 @@
 //! A session actor that panics, and a coordinator that is restarted.
 
-use anyhow::{Context as _, Result};
-use bytes::Bytes;
+use anyhow::Result;
 use libra_proto::types::JobId;
 use libra_tests::harness::{Api, Libra, Marker, SessionState, SharedSpark, Statement, Submit};
 use serde_json::{Value, json};
 
-use super::{TIME_LIMIT, assert_succeeded, run, start_coordinator};
+use crate::common::{TIME_LIMIT, begin, coordinator, finish, result, run, try_run};
 
 /// Session actors pass this fail point often. It panics once, at the 21st pass, when the coordinator has started.
 const PANIC_FAILPOINT: &str = "session-actor-panic=20*off->1*panic";
@@ -33,15 +32,11 @@ async fn real_a_panicking_session_actor_comes_back_and_its_statements_go_on() ->
             "the actor did not panic while a statement ran"
         );
         let marker = Marker::new();
-        let job = api
-            .submit("default", &Submit::sql(marker.sleeping(10)))
-            .await?
-            .job_id;
+        let job = begin(api, &marker.sleeping(10)).await?;
         others.push((job, marker));
     }
     for (job, marker) in others.iter().chain([&(running.job_id, long)]) {
-        let ended = api.ended(job, TIME_LIMIT).await?;
-        assert_succeeded(&ended);
+        let ended = finish(api, job).await?;
         assert_eq!(ended.rows()[0][0], json!(marker.number()));
         spark.rest.ran(*marker, 1).await?;
     }
@@ -54,33 +49,10 @@ async fn real_a_panicking_session_actor_comes_back_and_its_statements_go_on() ->
     run(api, "SELECT 1").await.map(drop)
 }
 
-/// Everything that a client can read of a statement: JSON, pages of the result, Arrow and CSV.
-async fn read_everything(api: &Api, job: &str) -> Result<Vec<Bytes>> {
-    let statement: Value = api.get(&format!("statements/{job}")).await?.json(&[200])?;
-    let mut all = vec![without_usage(statement).to_string().into()];
-    all.extend(
-        api.pages(job, 100)
-            .await?
-            .into_iter()
-            .map(|(_, bytes)| bytes),
-    );
-    all.push(api.arrow(job).await?);
-    all.push(api.csv(job).await?.into());
-    Ok(all)
-}
-
-/// Removes the usage of a statement, which is recorded only some seconds after its end.
-fn without_usage(mut statement: Value) -> Value {
-    if let Some(fields) = statement.as_object_mut() {
-        fields.remove("usage");
-    }
-    statement
-}
-
-async fn list(api: &Api) -> Result<Vec<Value>> {
-    let mut list: Value = api.get("statements?limit=10").await?.json(&[200])?;
-    let statements = list["statements"].as_array_mut().context("no list")?;
-    Ok(statements.drain(..).map(without_usage).collect())
+async fn list(api: &Api) -> Result<Vec<Statement>> {
+    let list = api.statements("limit=10").await?.statements.into_iter();
+    // The usage is recorded some seconds after the end.
+    Ok(list.map(|it| Statement { usage: None, ..it }).collect())
 }
 
 /// The session, without the fields that a restart may change.
@@ -96,7 +68,7 @@ async fn lasting_session_fields(api: &Api) -> Result<Value> {
 
 #[tokio::test]
 async fn real_results_and_views_survive_a_kill_and_a_stop_of_the_coordinator() -> Result<()> {
-    let (_spark, mut libra) = start_coordinator().await?;
+    let (_spark, mut libra) = coordinator().await?;
     run(
         &libra.api,
         "CREATE TEMPORARY VIEW kept AS SELECT 42 AS answer",
@@ -104,11 +76,8 @@ async fn real_results_and_views_survive_a_kill_and_a_stop_of_the_coordinator() -
     .await?;
     let rows = "SELECT id, uuid() AS random, array(id, NULL) AS list FROM range(500)";
     let rows = run(&libra.api, rows).await?;
-    let failed = libra
-        .api
-        .run("default", &Submit::sql("SELEC 1"), TIME_LIMIT)
-        .await?;
-    let results = read_everything(&libra.api, &rows.job_id).await?;
+    let failed = try_run(&libra.api, "SELEC 1").await?;
+    let results = result(&libra.api, &rows).await?;
     let listed = list(&libra.api).await?;
     let session = lasting_session_fields(&libra.api).await?;
 
@@ -121,7 +90,7 @@ async fn real_results_and_views_survive_a_kill_and_a_stop_of_the_coordinator() -
         }
         libra.start().await?;
 
-        assert_eq!(read_everything(&libra.api, &rows.job_id).await?, results);
+        assert_eq!(result(&libra.api, &rows).await?, results);
         assert_eq!(libra.api.statement(&failed.job_id).await?, failed);
         assert_eq!(list(&libra.api).await?, listed);
         assert_eq!(lasting_session_fields(&libra.api).await?, session);

@@ -4,14 +4,14 @@ use std::io::Cursor;
 
 use anyhow::{Context, Result};
 use arrow_ipc::reader::StreamReader;
-use libra_tests::harness::{State, Statement, Submit};
+use libra_tests::harness::{State, Statement};
 use serde_json::json;
 
-use super::{TIME_LIMIT, run, start_coordinator};
+use crate::common::{coordinator, run, try_run};
 
 #[tokio::test]
 async fn real_arrow_is_one_stream_and_pages_and_csv_are_complete() -> Result<()> {
-    let (_spark, libra) = start_coordinator().await?;
+    let (_spark, libra) = coordinator().await?;
     let api = &libra.api;
     let statement = run(
         api,
@@ -47,9 +47,8 @@ async fn real_arrow_is_one_stream_and_pages_and_csv_are_complete() -> Result<()>
 /// The tests of the Spark client have more kinds of errors.
 #[tokio::test]
 async fn real_spark_errors_come_back_with_class_state_message_and_context() -> Result<()> {
-    let (_spark, libra) = start_coordinator().await?;
-    let division = Submit::sql("SELECT 1 / id FROM range(3)");
-    let statement = libra.api.run("default", &division, TIME_LIMIT).await?;
+    let (_spark, libra) = coordinator().await?;
+    let statement = try_run(&libra.api, "SELECT 1 / id FROM range(3)").await?;
     assert_eq!(statement.state, State::Failed);
     assert!(statement.result.is_none(), "{statement:?}");
     let error = statement.error.context("no error")?;

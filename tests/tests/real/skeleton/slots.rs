@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use libra_proto::types::JobId;
 use libra_tests::harness::{Api, Libra, Marker, SharedSpark, Statement, Submit};
 
-use super::{TIME_LIMIT, assert_succeeded};
+use crate::common::finish;
 
 const STATEMENTS: usize = 64;
 
@@ -61,9 +61,9 @@ async fn check_64_statements(slots: u64) -> Result<()> {
 
     let mut ended = Vec::new();
     for id in &ids {
-        ended.push(api.ended(id, TIME_LIMIT).await?);
+        ended.push(finish(api, id).await?);
     }
-    ended.iter().for_each(assert_succeeded);
+
     assert_eq!(
         max_concurrent(&ended)?,
         i64::try_from(slots)?,

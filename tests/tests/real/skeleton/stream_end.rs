@@ -1,12 +1,10 @@
 //! Statements that run longer than Spark's response stream, which Spark ends after a time limit.
 
-use std::time::Duration;
-
 use anyhow::Result;
-use libra_tests::harness::{Libra, Marker, SparkServer, Submit};
+use libra_tests::harness::{Libra, Marker, SparkServer};
 use serde_json::json;
 
-use super::assert_succeeded;
+use crate::common::{begin, finish};
 
 const STREAM_LIMIT: &str = "spark.connect.execute.reattachable.senderMaxStreamDuration";
 
@@ -19,23 +17,19 @@ async fn long_real_statements_longer_than_the_stream_succeed_and_run_once() -> R
         .await?;
     let libra = Libra::on(&spark.address()).start().await?;
     let api = &libra.api;
-    let limit = Duration::from_secs(120);
 
     // One statement sends nothing while its stream ends four times. The other sends a batch about every second.
     let silent = Marker::new();
-    let silent_job = api
-        .submit("default", &Submit::sql(silent.sleeping(9_000)))
-        .await?;
+    let silent_job = begin(api, &silent.sleeping(9_000)).await?;
     let chatty = Marker::new();
     let (first, last) = (chatty.number(), chatty.number() + 12);
     let code = format!(
         "SELECT id, reflect('java.lang.Thread', 'sleep', bigint(1000)) AS slept \
          FROM range({first}, {last}, 1, 12)"
     );
-    let chatty_job = api.submit("default", &Submit::sql(code)).await?;
+    let chatty_job = begin(api, &code).await?;
 
-    let ended = api.ended(&silent_job.job_id, limit).await?;
-    assert_succeeded(&ended);
+    let ended = finish(api, &silent_job).await?;
     assert_eq!(ended.rows()[0][0], json!(silent.number()));
     assert!(
         ended.execution_time_ms >= Some(9_000),
@@ -44,8 +38,7 @@ async fn long_real_statements_longer_than_the_stream_succeed_and_run_once() -> R
     );
     spark.rest()?.ran(silent, 1).await?;
 
-    let ended = api.ended(&chatty_job.job_id, limit).await?;
-    assert_succeeded(&ended);
+    let ended = finish(api, &chatty_job).await?;
     assert!(
         ended.execution_time_ms >= Some(4_000),
         "{:?}",

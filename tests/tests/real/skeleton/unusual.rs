@@ -4,10 +4,10 @@ use std::io::Write as _;
 
 use anyhow::{Context as _, Result};
 use arrow_ipc::reader::StreamReader;
-use libra_tests::harness::{Libra, SharedSpark, Submit};
+use libra_tests::harness::{Libra, SharedSpark};
 use serde_json::Value;
 
-use super::{TIME_LIMIT, run, start_coordinator};
+use crate::common::{coordinator, run, try_run};
 
 /// Checks that a cell of `length` bytes arrives complete from the Spark at `remote`.
 async fn check_large_cell(remote: &str, length: usize) -> Result<()> {
@@ -42,7 +42,7 @@ fn nested(levels: usize, wrap: impl Fn(usize, String) -> String) -> String {
 
 #[tokio::test]
 async fn real_a_column_nested_50_levels_deep_reads_in_every_form() -> Result<()> {
-    let (_spark, mut libra) = start_coordinator().await?;
+    let (_spark, mut libra) = coordinator().await?;
     let structs = |_, inner| format!("named_struct('s', {inner})");
     let mixed = |level, inner| match level % 3 {
         0 => format!("named_struct('s', {inner})"),
@@ -82,10 +82,7 @@ async fn real_a_column_nested_50_levels_deep_reads_in_every_form() -> Result<()>
         assert!(!arrow.is_empty());
     }
     let sql = format!("SELECT {} AS deep", nested(65, structs));
-    let failed = libra
-        .api
-        .run("default", &Submit::sql(sql), TIME_LIMIT)
-        .await?;
+    let failed = try_run(&libra.api, &sql).await?;
     let error = failed.error.context("it did not fail")?;
     assert!(error.message.contains("at most 64 levels"), "{error:?}");
     Ok(())
@@ -94,7 +91,7 @@ async fn real_a_column_nested_50_levels_deep_reads_in_every_form() -> Result<()>
 /// Spark's reader of LIBSVM files gives ML vectors without any Python.
 #[tokio::test]
 async fn real_a_column_of_ml_vectors_is_shown_as_its_struct() -> Result<()> {
-    let (_spark, libra) = start_coordinator().await?;
+    let (_spark, libra) = coordinator().await?;
     // Spark skips files whose names begin with a dot.
     let mut file = tempfile::Builder::new().prefix("vectors").tempfile()?;
     writeln!(file, "1.0 1:0.5 3:2.0")?;
