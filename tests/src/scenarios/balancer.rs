@@ -68,7 +68,7 @@ impl Balancer {
     }
 
     /// Waits for a call over HTTP that contains `text`. Returns the id of its node.
-    pub(super) async fn until_call(&self, text: &'static str, loses_answer: bool) -> Result<u64> {
+    pub async fn until_call(&self, text: &'static str, loses_answer: bool) -> Result<u64> {
         let (passed, id) = oneshot::channel();
         *self.wanted.lock().await = Some(Wanted {
             text,

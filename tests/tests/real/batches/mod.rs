@@ -1,7 +1,6 @@
 //! Batches on a real Standalone cluster, and on a real YARN.
 
 mod as_before;
-mod submission_server;
 mod yarn;
 
 use std::fs;
@@ -13,10 +12,11 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
 use libra_tests::harness::{Api, Cluster, Libra, SparkServer, Standalone, until, until_some};
+use libra_tests::scenarios::balancer::Balancer;
 use libra_tests::scenarios::batches::{Program, ended, missing_line, submit};
 use libra_tests::scene::NOWHERE;
 use reqwest::{Body, Method};
-use submission_server::ForgetfulServer;
+use tokio::time::timeout;
 
 use crate::common::run;
 
@@ -216,23 +216,21 @@ async fn real_programs_run_once_through_a_lost_submission_and_kills_of_driver_an
 -> Result<()> {
     let program = Program::compile()?;
     let spark = Standalone::start(8, 8).await?;
-    let server = ForgetfulServer::start(spark.submission_port()).await?;
-    let spark = spark.submit_through(server.port());
+    let (proxy, address) = Balancer::start(vec![spark.submission_port()]).await?;
+    let spark = spark.submit_through(address.port());
     let mut cluster = spark
         .configure_cluster(Cluster::on(NOWHERE).isolated(1))
         .start()
         .await?;
     let api = cluster.api(1)?.clone();
-    // The driver of the first batch is submitted twice.
+    // The master's answer is lost, so the driver of the first batch is submitted twice.
     let mut first = program.batch("first", LINES, 0);
     upload(&api, "once.jar", fs::read(&first.file)?).await?;
     first.file = "libra:once.jar".to_owned();
-    let first = submit(&api, &first).await?;
+    let loss = async { timeout(TIME_LIMIT, proxy.until_call("/create", true)).await? };
+    let (_, first) = try_join(loss, submit(&api, &first)).await?;
     let first = ended(&api, &first.batch_id, TIME_LIMIT).await?;
-    ensure!(
-        first.state == BatchState::Succeeded && server.forgotten() == 1,
-        "{first:?}"
-    );
+    ensure!(first.state == BatchState::Succeeded, "{first:?}");
 
     let second = submit(&api, &program.batch("second", LINES, 20_000)).await?;
     until("the program to run", TIME_LIMIT, || async {
