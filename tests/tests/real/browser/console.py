@@ -175,14 +175,15 @@ def release_of_a_stuck_lock(page, given):
     page.goto(f"{given['nodes'][0]}/servers")
     locks = page.locator("#locks")
     release = locks.get_by_role("button", name="Release").first
-    expect(release).to_be_visible(timeout=60_000)
+    expect(release).to_be_visible()
     page.once("dialog", lambda dialog: dialog.dismiss())
     release.click()
     page.reload()
     expect(locks).to_contain_text(given["write"])
     page.once("dialog", lambda dialog: dialog.accept())
     release.click()
-    expect(locks).to_contain_text("Nobody holds a lock.")
+    # A write that has waited takes the lock first.
+    expect(locks).to_contain_text("Nobody holds a lock.", timeout=60_000)
 
 
 def pools_and_tokens_are_made_on_their_pages(page, given):

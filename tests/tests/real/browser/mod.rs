@@ -6,7 +6,6 @@
 //! `LIBRA_TEST_CHROMIUM`, a real Spark and the built binaries.
 
 mod console;
-mod locks;
 mod login;
 mod tour;
 
@@ -24,7 +23,7 @@ const BROWSER_TIMEOUT: Duration = Duration::from_secs(100);
 /// Runs `function` of the Python file `file` in this folder with a page of a new browser.
 ///
 /// The function gets Playwright's page and `given`. `given` must have `nodes`: the addresses of the coordinators.
-async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
+pub(crate) async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
     browse_within(BROWSER_TIMEOUT, file, function, given).await
 }
 

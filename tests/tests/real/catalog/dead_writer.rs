@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Api, Libra, Metastore, SparkServer, State, until};
-use reqwest::Method;
+use libra_tests::harness::{Api, Libra, Metastore, SparkServer, until};
+use serde_json::json;
 
 use super::{compile_file_system, on_file_system};
-use crate::common::{TIME_LIMIT, admin, begin, contains_all, run, try_run};
+use crate::browser::browse;
+use crate::common::{TIME_LIMIT, admin, begin, contains_all, finish, run, try_run};
 
 const HALF_WRITTEN: &str = "LIBRA_TABLE_HALF_WRITTEN";
 
@@ -19,11 +20,7 @@ async fn metrics(api: &Api) -> Result<String> {
 }
 
 /// Creates the table `pay` in `folder`, and kills Spark while an OVERWRITE has moved the old files aside. Returns the job id.
-pub(crate) async fn kill_spark_in_commit(
-    api: &Api,
-    spark: &mut SparkServer,
-    folder: &Path,
-) -> Result<String> {
+async fn kill_spark_in_commit(api: &Api, spark: &mut SparkServer, folder: &Path) -> Result<String> {
     for sql in [
         "CREATE TABLE pay USING parquet AS SELECT id FROM range(0, 10, 1, 1)",
         "CREATE TABLE pay_too USING parquet AS SELECT 1L AS id",
@@ -110,20 +107,11 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         .message;
     contains_all(&error, &[HALF_WRITTEN])?;
 
-    for page in ["/spark", "/servers"] {
-        contains_all(
-            &api.get_as(page, "text/html").await?.text(),
-            &["/locks/release", &write],
-        )?;
-    }
-    let button = api
-        .request(Method::POST, "/locks/release")
-        .header("accept", "text/html");
-    let button = button.header("content-type", "application/x-www-form-urlencoded");
-    api.send(button.body(format!("owner={dead}")))
-        .await?
-        .expect(&[200, 303])?;
-    ensure!(api.ended(&repair, TIME_LIMIT).await?.state == State::Succeeded);
+    let page = api.get_as("/spark", "text/html").await?.text();
+    contains_all(&page, &["/locks/release", &write])?;
+    let given = json!({ "nodes": [api.base()], "write": write });
+    browse("console", "release_of_a_stuck_lock", given).await?;
+    finish(api, &repair).await?;
     run(
         api,
         "SELECT assert_true(collect_list(id) = array(7)) FROM pay_view",

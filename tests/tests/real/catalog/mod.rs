@@ -1,6 +1,6 @@
 //! Spark servers that have the same tables. CI runs its selection of `tables.py` on the servers of [`crate::compare`].
 
-pub(crate) mod dead_writer;
+mod dead_writer;
 
 use std::path::Path;
 use std::process::Command;
@@ -68,7 +68,7 @@ fn server(metastore: &Metastore, classes: &TempDir) -> SparkBuilder {
     on_file_system(spark, classes).conf("spark.driver.memory", "2g")
 }
 
-pub(crate) fn compile_file_system() -> Result<TempDir> {
+fn compile_file_system() -> Result<TempDir> {
     let classes = tempfile::tempdir()?;
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/catalog");
@@ -82,7 +82,7 @@ pub(crate) fn compile_file_system() -> Result<TempDir> {
     Ok(classes)
 }
 
-pub(crate) fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBuilder {
+fn on_file_system(spark: SparkBuilder, classes: &TempDir) -> SparkBuilder {
     spark
         .class_path(classes.path())
         .conf("spark.hadoop.fs.file.impl", "SlowFileSystem")
