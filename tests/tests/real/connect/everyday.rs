@@ -1,9 +1,7 @@
 //! Everyday use of each client.
 
-use std::collections::BTreeSet;
-
 use anyhow::Result;
-use libra_tests::harness::{Marker, State, until};
+use libra_tests::harness::{Marker, State};
 
 use super::clients::{file, java, program, pyspark};
 use super::statement_with;
@@ -62,43 +60,5 @@ async fn real_jdbc_and_adbc_get_rows_and_errors() -> Result<()> {
         assert_eq!(statement.state, State::Succeeded);
         assert_eq!(statement.pool, "interactive");
     }
-    Ok(())
-}
-
-#[tokio::test]
-async fn long_real_dbt_builds_a_project_in_the_pool_of_its_url() -> Result<()> {
-    let (_, libra) = coordinator().await?;
-    let folder = tempfile::tempdir()?;
-    let folder = folder.path().display();
-    let project = file("dbt").display().to_string();
-    let remote = format!(
-        "sc://127.0.0.1:{}/;x-libra-pool=low-priority",
-        libra.connect()
-    );
-    let mut dbt = program("dbt")?;
-    dbt.args(["build", "--threads", "4"])
-        .args(["--project-dir", &project, "--profiles-dir", &project])
-        .args(["--target-path", &format!("{folder}/target")])
-        .args(["--log-path", &format!("{folder}/logs")])
-        .env("SCHEMA", format!("shop_{}", Marker::new()))
-        .env("SPARK_REMOTE", remote);
-    let printed = output_of(dbt, TIME_LIMIT).await?;
-    assert!(printed.contains("PASS=5 WARN=0 ERROR=0"), "{printed}");
-
-    let api = &libra.api;
-    until("all statements to end", TIME_LIMIT, || async {
-        let all = api.statements("limit=1000").await?.statements;
-        Ok(all.iter().all(|it| it.state.has_ended()))
-    })
-    .await?;
-    let all = api.statements("limit=1000").await?.statements;
-    let pools: BTreeSet<_> = all.iter().map(|it| it.pool.as_str()).collect();
-    assert_eq!(pools, BTreeSet::from(["low-priority"]));
-    let of_model = api.statements("tag=dbt:revenue").await?.statements;
-    let names: BTreeSet<_> = of_model
-        .iter()
-        .map(|it| it.description.as_deref())
-        .collect();
-    assert_eq!(names, BTreeSet::from([Some("dbt model revenue")]));
     Ok(())
 }

@@ -94,7 +94,9 @@ def dbt_manages_grants():
         alice(f"CREATE TABLE {model} (n INT) USING parquet")
         alice(f"GRANT SELECT ON {model} TO carol, bob, GROUP analysts")
     command = [Path(sys.executable).with_name("dbt"), "run", "--project-dir", FOLDER, "--profiles-dir", FOLDER]
-    subprocess.run(command, env={**os.environ, "SPARK_REMOTE": remote("alice")}, check=True)
+    subprocess.run(command, env={**os.environ, "SPARK_REMOTE": f"{remote('alice')};x-libra-pool=low-priority"}, check=True)
+    of_model = call("admin", "GET", "statements?tag=dbt:totals")["statements"]
+    assert {(it["pool"], it["description"]) for it in of_model} == {("low-priority", "dbt model totals")}, of_model
     for model, name in models.items():
         granted = [row[:2] for row in alice(f"SHOW GRANTS ON {model}") if row[2] == "TABLE"]
         assert granted == [("alice", "OWN"), ("bob" if name == "bob" else "group analysts", "SELECT")], granted
