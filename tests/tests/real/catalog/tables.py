@@ -333,6 +333,19 @@ def each_kind_of_view_shows_what_another_server_writes(it):
 
 
 @case("with_the_plug_in")
+def kept_frames_and_subqueries_of_views_show_new_rows(it):
+    it.ana.range(10).write.saveAsTable(it.table)
+    frames = [it.ben.read.parquet(str(location(it.ben, it.table))), it.ben.table(it.table)]
+    for number, frame in enumerate(frames):
+        frame.createTempView(f"kept_{number}")
+    for verb, rows in [("INTO", 13), ("INTO", 16), ("OVERWRITE", 3)]:
+        it.ana.sql(f"INSERT {verb} {it.table} SELECT id FROM range(3)")
+        equal([frame.count() for frame in frames], [rows] * 2, "the frames")
+        counts = it.ben.sql("SELECT (SELECT count(*) FROM kept_0), (SELECT count(*) FROM kept_1)").first()
+        equal(list(counts), [rows] * 2, "the subqueries")
+
+
+@case("with_the_plug_in")
 def a_table_shows_what_a_stream_of_another_server_writes(it):
     it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT) USING parquet")
     source = it.ana.readStream.format("rate-micro-batch").options(rowsPerBatch=1, numPartitions=1).load()
@@ -340,7 +353,9 @@ def a_table_shows_what_a_stream_of_another_server_writes(it):
         read_often(it.ben, it.table)
         writer = source.selectExpr("value AS id").writeStream.option("checkpointLocation", str(it.folder))
         writer.trigger(availableNow=True).toTable(it.table).awaitTermination()
-        equal(ids(it.ben, it.table), rows, "the table")
+        if rows == [0]:
+            it.ben.read.parquet(str(location(it.ben, it.table))).createTempView("of_path")
+        equal([ids(it.ben, name) for name in (it.table, "of_path")], [rows] * 2, "the table, and a view of its folder")
 
 
 @case("with_the_plug_in", "short")
@@ -356,6 +371,10 @@ def a_cached_view_with_current_user_shows_nobody_the_rows_of_others(it):
     equal([ids(ana, view), ids(eve, view)], [[1, 2], [3]], "after a write on this server")
     it.ben.sql(f"INSERT INTO {table} VALUES ('ana', 4), ('ben', 5)")
     equal([ids(user, view) for user in (eve, ana, it.ben)], [[3], [1, 2, 4], [5]], "after a write on another server")
+    ana.sql(f"ALTER VIEW {view} AS SELECT * FROM {table} WHERE owner = (SELECT session_user())")
+    ana.sql(f"CACHE TABLE {view}")
+    eve.sql(f"INSERT OVERWRITE {table} VALUES ('ana', 6), ('eve', 7)")
+    equal([ids(ana, view), ids(eve, view)], [[6], [7]], "after ALTER VIEW, with a subquery")
     eve.stop()
     ana.catalog.clearCache()
 

@@ -17,7 +17,6 @@ mod limits;
 mod rights;
 mod streams;
 mod tools;
-mod two_users;
 mod waiting;
 
 use anyhow::{Result, ensure};

@@ -1,4 +1,4 @@
-//! Clients that wait for a slot.
+//! Clients that wait for a slot, or for the lock of a table.
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Libra, Marker, SharedSpark, State, WaitReason, until};
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::clients::{Notebook, first_id};
 use super::{FOR_EVER_MS, occupy_slot, statement_with};
-use crate::common::{TIME_LIMIT, begin};
+use crate::common::{TIME_LIMIT, begin, coordinator};
 
 /// Fails unless the running cell ends with the error of a cancelled operation.
 async fn check_cancelled(notebook: &mut Notebook) -> Result<()> {
@@ -78,5 +78,29 @@ async fn real_a_client_waits_when_the_queue_is_full() -> Result<()> {
         api.cancel("default", &job).await?;
     }
     assert_eq!(notebook.value().await?, json!(marker.number()));
+    Ok(())
+}
+
+#[tokio::test]
+async fn real_a_statement_that_waits_for_a_table_can_be_cancelled() -> Result<()> {
+    let (spark, libra) = coordinator().await?;
+    let marker = Marker::new();
+    let create = |query: &str| format!("CREATE TABLE waiting_{marker} AS {query}");
+    let first = begin(&libra.api, &create(&marker.sleeping(600_000))).await?;
+    spark.rest.until_running(marker, TIME_LIMIT).await?;
+
+    let second = begin(&libra.api, &create("SELECT 1 AS id")).await?;
+    libra.api.cancel("default", &second).await?;
+
+    assert_eq!(
+        libra.api.ended(&second, TIME_LIMIT).await?.state,
+        State::Cancelled
+    );
+    assert_eq!(libra.api.statement(&first).await?.state, State::Running);
+    libra.api.cancel("default", &first).await?;
+    assert_eq!(
+        libra.api.ended(&first, TIME_LIMIT).await?.state,
+        State::Cancelled
+    );
     Ok(())
 }
