@@ -1,7 +1,7 @@
 //! Everyday use of each client.
 
 use anyhow::Result;
-use libra_tests::harness::{Marker, State};
+use libra_tests::harness::{Marker, State, run_users};
 
 use super::clients::{file, java, program, pyspark};
 use super::statement_with;
@@ -61,4 +61,10 @@ async fn real_jdbc_and_adbc_get_rows_and_errors() -> Result<()> {
         assert_eq!(statement.pool, "interactive");
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn real_the_history_has_each_action_and_write_of_pyspark() -> Result<()> {
+    let (_, libra) = coordinator().await?;
+    run_users("real/connect/history.py", &libra, &[]).await
 }

@@ -12,7 +12,6 @@ mod failover;
 mod flight;
 mod flight_jdbc;
 mod gone;
-mod history;
 mod limits;
 mod rights;
 mod streams;
