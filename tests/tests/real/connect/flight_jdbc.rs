@@ -19,18 +19,23 @@ use prost::Message as _;
 use tonic::Request;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::common::TIME_LIMIT;
+use crate::common::{TIME_LIMIT, contains_all};
+use crate::rights::{ADMIN_TOKEN, with_logins};
 
 type Driver = FlightSqlServiceClient<Channel>;
-
-const TOKEN: &str = "a-token-of-the-operators-choice";
 
 async fn connect(node: &Libra) -> Result<Driver> {
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.flight()))?;
     let channel = endpoint.timeout(TIME_LIMIT).connect().await?;
     let mut driver = Driver::new(channel);
+    let refused = driver.handshake("ann", "secret").await;
+    contains_all(
+        &format!("{:?}", refused.err()),
+        &["send a token as the password"],
+    )?;
+    assert!(driver.get_catalogs().await.is_err());
     // The password is the token. For later calls the driver uses the token that the handshake returns.
-    driver.handshake("token", TOKEN).await?;
+    driver.handshake("token", ADMIN_TOKEN).await?;
     Ok(driver)
 }
 
@@ -46,15 +51,18 @@ async fn read(driver: &mut Driver, info: FlightInfo) -> Result<Vec<RecordBatch>>
     Ok(batches)
 }
 
-fn rows(batches: &[RecordBatch]) -> usize {
-    batches.iter().map(RecordBatch::num_rows).sum()
+async fn count(driver: &mut Driver, info: FlightInfo) -> Result<usize> {
+    Ok(read(driver, info)
+        .await?
+        .iter()
+        .map(RecordBatch::num_rows)
+        .sum())
 }
 
 #[tokio::test]
 async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
     let spark = SharedSpark::find()?;
-    let builder = Libra::on(&spark.address).set("libra.security.authentication", "[token]");
-    let node = builder.env("LIBRA_BOOTSTRAP_TOKEN", TOKEN).start().await?;
+    let node = with_logins(Libra::on(&spark.address)).start().await?;
     let mut driver = connect(&node).await?;
     let table = format!("jdbc_{}", Marker::new());
 
@@ -114,7 +122,7 @@ async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
     let info = driver
         .execute(format!("SELECT id FROM {table}"), None)
         .await?;
-    assert_eq!(rows(&read(&mut driver, info).await?), 2);
+    assert_eq!(count(&mut driver, info).await?, 2);
 
     let listed = driver.prepare("SHOW TABLES".to_owned(), None).await?;
     assert_eq!(listed.dataset_schema()?.fields().len(), 3);
@@ -122,11 +130,11 @@ async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
 
     // Metadata that tools request before they show a table.
     let info = driver.get_catalogs().await?;
-    assert!(rows(&read(&mut driver, info).await?) >= 1);
+    assert!(count(&mut driver, info).await? >= 1);
     let info = driver
         .get_db_schemas(CommandGetDbSchemas::default())
         .await?;
-    assert!(rows(&read(&mut driver, info).await?) >= 1);
+    assert!(count(&mut driver, info).await? >= 1);
     let tables = CommandGetTables {
         db_schema_filter_pattern: Some("default".to_owned()),
         table_name_filter_pattern: Some(table.clone()),
@@ -135,34 +143,34 @@ async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
         ..CommandGetTables::default()
     };
     let info = driver.get_tables(tables).await?;
-    assert_eq!(rows(&read(&mut driver, info).await?), 1);
+    assert_eq!(count(&mut driver, info).await?, 1);
     let info = driver
         .get_sql_info(vec![
             SqlInfo::FlightSqlServerName,
             SqlInfo::SqlIdentifierQuoteChar,
         ])
         .await?;
-    assert_eq!(rows(&read(&mut driver, info).await?), 2);
+    assert_eq!(count(&mut driver, info).await?, 2);
     let info = driver.get_table_types().await?;
-    assert_eq!(rows(&read(&mut driver, info).await?), 2);
+    assert_eq!(count(&mut driver, info).await?, 2);
     let keys = CommandGetPrimaryKeys {
         table: table.clone(),
         ..CommandGetPrimaryKeys::default()
     };
     let info = driver.get_primary_keys(keys).await?;
-    assert_eq!(rows(&read(&mut driver, info).await?), 0);
+    assert_eq!(count(&mut driver, info).await?, 0);
     let keys = CommandGetExportedKeys {
         table: table.clone(),
         ..CommandGetExportedKeys::default()
     };
     let info = driver.get_exported_keys(keys).await?;
-    assert_eq!(rows(&read(&mut driver, info).await?), 0);
+    assert_eq!(count(&mut driver, info).await?, 0);
     let keys = CommandGetImportedKeys {
         table,
         ..CommandGetImportedKeys::default()
     };
     let info = driver.get_imported_keys(keys).await?;
-    assert_eq!(rows(&read(&mut driver, info).await?), 0);
+    assert_eq!(count(&mut driver, info).await?, 0);
     assert!(driver.begin_transaction().await.is_err());
 
     // The driver keeps cookies: another connection with the same cookie has the same session.
@@ -172,7 +180,7 @@ async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
             transaction_id: None,
         };
         let mut request = Request::new(FlightDescriptor::new_cmd(query.as_any().encode_to_vec()));
-        let token = format!("Bearer {TOKEN}").parse()?;
+        let token = format!("Bearer {ADMIN_TOKEN}").parse()?;
         request.metadata_mut().insert("authorization", token);
         anyhow::Ok(request)
     };
@@ -190,22 +198,5 @@ async fn real_calls_of_the_flight_jdbc_driver() -> Result<()> {
     let info = again.execute("SET libra.test".to_owned(), None).await?;
     let kept = read(&mut again, info).await?;
     assert_eq!(kept[0].column(1).as_string::<i32>().value(0), "kept");
-    Ok(())
-}
-
-#[tokio::test]
-async fn real_flight_refuses_a_wrong_password() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let builder = Libra::on(&spark.address).set("libra.security.authentication", "[token]");
-    let node = builder.env("LIBRA_BOOTSTRAP_TOKEN", TOKEN).start().await?;
-    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.flight()))?;
-    let mut driver = Driver::new(endpoint.connect().await?);
-    let refused = driver.handshake("ann", "secret").await.err();
-    let refused = refused.context("a password was accepted")?.to_string();
-    assert!(
-        refused.contains("send a token as the password"),
-        "{refused}"
-    );
-    assert!(driver.get_catalogs().await.is_err());
     Ok(())
 }
