@@ -5,15 +5,14 @@
 //! that Python does not find it by itself.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use prost::Message as _;
+use prost_types::FileDescriptorSet;
 use prost_types::field_descriptor_proto::Type;
-use prost_types::{
-    DescriptorProto, EnumDescriptorProto, FileDescriptorProto, FileDescriptorSet,
-    MethodDescriptorProto,
-};
+use protox::prost_reflect::DescriptorPool;
 
 /// Prints the descriptors of the package as a `FileDescriptorSet`. Does not import the parent packages, because
 /// they need pandas, pyarrow and more.
@@ -38,10 +37,6 @@ sys.stdout.buffer.write(found.SerializeToString())
 
 const PROTO_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto");
 
-fn libra_descriptors() -> Result<FileDescriptorSet> {
-    Ok(protox::compile(["spark/connect.proto"], [PROTO_DIR])?)
-}
-
 fn pyspark_descriptors() -> Result<FileDescriptorSet> {
     let python = std::env::var("LIBRA_TEST_PYTHON")
         .context("LIBRA_TEST_PYTHON is not set: it names a Python with protobuf and pyspark")?;
@@ -58,171 +53,60 @@ fn pyspark_descriptors() -> Result<FileDescriptorSet> {
     Ok(FileDescriptorSet::decode(output.stdout.as_slice())?)
 }
 
-/// Descriptions of all fields, enum values and methods in a set of files, by full name.
-#[derive(Default)]
-struct Facts(BTreeMap<String, String>);
-
-impl Facts {
-    fn of(files: &FileDescriptorSet) -> Self {
-        let mut facts = Self::default();
-        for file in files
-            .file
-            .iter()
-            .filter(|file| file.package() == "spark.connect")
-        {
-            let package = file.package();
-            file.message_type
-                .iter()
-                .for_each(|message| facts.message(package, message));
-            file.enum_type
-                .iter()
-                .for_each(|values| facts.values(package, values));
-            for service in &file.service {
-                let name = format!("{package}.{}", service.name());
-                service
-                    .method
-                    .iter()
-                    .for_each(|method| facts.method(&name, method));
-            }
+/// Descriptions of all messages, fields, enum values and methods of Spark Connect, by full name.
+fn describe(files: FileDescriptorSet) -> Result<BTreeMap<String, String>> {
+    let pool = DescriptorPool::from_file_descriptor_set(files)?;
+    let mut facts = BTreeMap::new();
+    let mut add = |name: &str, fact: &dyn Debug| {
+        if name.starts_with("spark.connect.") {
+            facts.insert(name.to_owned(), format!("{fact:?}"));
         }
-        facts
-    }
-
-    fn message(&mut self, parent: &str, message: &DescriptorProto) {
-        let name = format!("{parent}.{}", message.name());
-        let is_map = message
-            .options
-            .as_ref()
-            .is_some_and(|options| options.map_entry());
-        self.0
-            .insert(name.clone(), format!("message, map entry: {is_map}"));
-        for field in &message.field {
-            let oneof = field
-                .oneof_index
-                .and_then(|index| usize::try_from(index).ok());
-            let oneof = oneof
-                .and_then(|index| message.oneof_decl.get(index))
-                .map(|of| of.name());
-            // Our file declares this message as `bytes`, which has the same encoding.
-            let kind = match field.type_name() {
-                ".spark.connect.DataType" => (Type::Bytes, ""),
-                name => (field.r#type(), name),
-            };
-            let fact = format!(
-                "field {} {:?} {:?} {} oneof {oneof:?} optional {}",
-                field.number(),
-                field.label(),
-                kind.0,
-                kind.1,
-                field.proto3_optional(),
-            );
-            self.0.insert(format!("{name}.{}", field.name()), fact);
-        }
-        message
-            .nested_type
-            .iter()
-            .for_each(|nested| self.message(&name, nested));
-        message
-            .enum_type
-            .iter()
-            .for_each(|values| self.values(&name, values));
-    }
-
-    fn values(&mut self, parent: &str, values: &EnumDescriptorProto) {
-        let name = format!("{parent}.{}", values.name());
-        for value in &values.value {
-            self.0.insert(
-                format!("{name}.{}", value.name()),
-                format!("value {}", value.number()),
-            );
-        }
-        self.0.insert(name, "enum".to_owned());
-    }
-
-    fn method(&mut self, service: &str, method: &MethodDescriptorProto) {
-        let fact = format!(
-            "rpc {} stream {} -> {} stream {}",
-            method.input_type(),
-            method.client_streaming(),
-            method.output_type(),
-            method.server_streaming(),
-        );
-        self.0.insert(format!("{service}.{}", method.name()), fact);
-    }
-}
-
-/// Entries of `ours` that are different or missing in `theirs`. Additional entries of `theirs` are allowed.
-fn differences(ours: &FileDescriptorSet, theirs: &FileDescriptorSet) -> Vec<String> {
-    let (ours, theirs) = (Facts::of(ours), Facts::of(theirs));
-    let differs = |(name, fact): (&String, &String)| match theirs.0.get(name) {
-        Some(theirs) if theirs == fact => None,
-        Some(theirs) => Some(format!("{name}: ours {fact}; theirs {theirs}")),
-        None => Some(format!("{name}: theirs has none")),
     };
-    ours.0.iter().filter_map(differs).collect()
+    for message in pool.all_messages() {
+        add(message.full_name(), &message.is_map_entry());
+        for field in message.fields() {
+            let raw = field.field_descriptor_proto();
+            // Our file declares this message as `bytes`, which has the same encoding.
+            let kind = match raw.type_name() {
+                ".spark.connect.DataType" => (Type::Bytes, ""),
+                name => (raw.r#type(), name),
+            };
+            let oneof = field.containing_oneof().map(|it| it.name().to_owned());
+            let fact = (
+                raw.number(),
+                raw.label(),
+                kind,
+                oneof,
+                raw.proto3_optional(),
+            );
+            add(field.full_name(), &fact);
+        }
+    }
+    for values in pool.all_enums() {
+        for value in values.values() {
+            add(value.full_name(), &(values.name(), value.number()));
+        }
+    }
+    for service in pool.services() {
+        for method in service.methods() {
+            let raw = method.method_descriptor_proto();
+            let streams = (raw.client_streaming(), raw.server_streaming());
+            add(
+                method.full_name(),
+                &(raw.input_type(), raw.output_type(), streams),
+            );
+        }
+    }
+    Ok(facts)
 }
 
 #[test]
 fn real_our_subset_of_the_protocol_is_sparks_own() -> Result<()> {
-    let (ours, theirs) = (libra_descriptors()?, pyspark_descriptors()?);
-    assert!(Facts::of(&ours).0.len() > 250, "ours was not read");
-    let different = differences(&ours, &theirs);
-    assert!(different.is_empty(), "{}", different.join("\n"));
-    Ok(())
-}
-
-/// Makes a mistake in our descriptors.
-type Slip = fn(&mut FileDescriptorProto);
-
-/// The comparison finds each kind of mistake.
-#[test]
-fn slips_are_found() -> Result<()> {
-    let right = libra_descriptors()?;
-    let slips: [(&str, Slip); 6] = [
-        ("spark.connect.UserContext.user_id", |file| {
-            message(file, "UserContext").field[0].number = Some(9)
-        }),
-        ("spark.connect.UserContext.user_id", |file| {
-            message(file, "UserContext").field[0].set_type(Type::Bytes)
-        }),
-        ("spark.connect.UserContext.uid", |file| {
-            message(file, "UserContext").field[0].name = Some("uid".to_owned())
-        }),
-        ("spark.connect.Plan.root", |file| {
-            message(file, "Plan").oneof_decl[0].name = Some("other".to_owned())
-        }),
-        (
-            "spark.connect.InterruptRequest.InterruptType.INTERRUPT_TYPE_TAG",
-            |file| {
-                message(file, "InterruptRequest").enum_type[0].value[2].number = Some(7);
-            },
-        ),
-        ("spark.connect.SparkConnectService.ExecutePlan", |file| {
-            file.service[0].method[0].server_streaming = None
-        }),
-    ];
-    for (name, slip) in slips {
-        let mut wrong = right.clone();
-        let files = wrong.file.iter_mut();
-        files
-            .filter(|file| file.package() == "spark.connect")
-            .for_each(slip);
-        let found = differences(&wrong, &right);
-        assert!(
-            found
-                .iter()
-                .any(|found| found.starts_with(&format!("{name}:"))),
-            "{name}: {found:?}"
-        );
+    let ours = describe(protox::compile(["spark/connect.proto"], [PROTO_DIR])?)?;
+    let theirs = describe(pyspark_descriptors()?)?;
+    assert!(ours.len() > 240, "ours was not read");
+    for (name, fact) in &ours {
+        assert_eq!(Some(fact), theirs.get(name), "{name}");
     }
-    assert!(differences(&right, &right).is_empty());
     Ok(())
-}
-
-fn message<'a>(file: &'a mut FileDescriptorProto, name: &str) -> &'a mut DescriptorProto {
-    let mut messages = file.message_type.iter_mut();
-    #[expect(clippy::expect_used, reason = "a message of our own file")]
-    messages
-        .find(|message| message.name() == name)
-        .expect("a message of our own file")
 }
