@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use libra_tests::harness::{
-    Api, CommandOutput, GroupProcess, Libra, SharedSpark, Statement, Submit, libra, python_with_kit,
+    Api, Certificates, CommandOutput, GroupProcess, Libra, LibraBuilder, SharedSpark, Statement,
+    Submit, libra, python_with_kit, until,
 };
 use libra_tests::scene::succeeded;
 use reqwest::Method;
@@ -21,6 +22,20 @@ pub(crate) async fn coordinator() -> Result<(SharedSpark, Libra)> {
     let spark = SharedSpark::find()?;
     let libra = Libra::on(&spark.address).start().await?;
     Ok((spark, libra))
+}
+
+/// Starts a node that requires TLS.
+pub(crate) async fn start_with_tls(
+    mut node: LibraBuilder,
+    certificates: &Certificates,
+) -> Result<Libra> {
+    for (key, value) in certificates.of_node(1) {
+        node = node.env(key, &value);
+    }
+    let mut node = node.prepare()?;
+    node.api = node.api.with("https", certificates.client(None)?);
+    node.start().await?;
+    Ok(node)
 }
 
 /// Runs a statement in the default session. It may fail.
@@ -124,6 +139,24 @@ pub(crate) async fn output_of(command: Command, limit: Duration) -> Result<Strin
         "{ended:?}: {printed}"
     );
     Ok(printed)
+}
+
+/// Waits until a program has printed this many lines that begin with `prefix`.
+pub(crate) async fn until_printed(
+    program: &mut GroupProcess,
+    prefix: &str,
+    times: usize,
+) -> Result<()> {
+    until(prefix, 2 * TIME_LIMIT, || {
+        let (ended, printed) = (program.exited(), program.printed());
+        async move {
+            let count = printed?.lines().filter(|it| it.starts_with(prefix)).count();
+            ensure!(count >= times || ended?.is_none(), "the program has ended");
+            Ok(count >= times)
+        }
+    })
+    .await
+    .with_context(|| program.tail(100))
 }
 
 pub(crate) fn contains_all(text: &str, parts: &[&str]) -> Result<()> {

@@ -6,6 +6,7 @@ use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use serde_json::json;
 
 use super::{browse, node_urls};
+use crate::common::start_with_tls;
 
 const TOKEN: &str = "a-token-of-the-operators-choice; %41";
 
@@ -52,19 +53,14 @@ async fn single_sign_on_opens_all_nodes_until_the_logout() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_over_tls_a_certificate_needs_no_login() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&["alice"]).await?);
-    let mut node = Libra::on(stub.connection_string())
+    let node = Libra::on(stub.connection_string())
         .set("libra.security.authentication", "token,certificate")
         .set("libra.bootstrap-token", TOKEN)
         .set(
             "libra.tls.client-ca",
             certificates.file("user-ca").display(),
         );
-    for (key, value) in certificates.of_node(1) {
-        node = node.env(key, &value);
-    }
-    let mut node = node.prepare()?;
-    node.api = node.api.with("https", certificates.client(None)?);
-    node.start().await?;
+    let node = start_with_tls(node, &certificates).await?;
     let server = node.api.base();
     let certificate = json!({
         "origin": server,

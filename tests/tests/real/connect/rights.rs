@@ -6,29 +6,17 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::clients::Notebook;
+use crate::common::start_with_tls;
+use crate::rights::{ADMIN_TOKEN, with_logins};
 
-const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 const CURRENT_USER: &str = "spark.sql('SELECT current_user()').first()[0]";
-
-/// Starts a node with the shared Spark that requires TLS and tokens.
-async fn start_with_tls(certificates: &Certificates) -> Result<Libra> {
-    let spark = SharedSpark::find()?;
-    let builder = Libra::on(&spark.address)
-        .set("libra.security.authentication", "token")
-        .set("libra.security.pools.high-priority.users", "bob")
-        .env("LIBRA_BOOTSTRAP_TOKEN", ADMIN_TOKEN);
-    let variables = certificates.of_node(1).into_iter();
-    let builder = variables.fold(builder, |builder, (key, value)| builder.env(key, &value));
-    let mut node = builder.prepare()?;
-    node.api = node.api.with("https", certificates.client(None)?);
-    node.start().await?;
-    Ok(node)
-}
 
 #[tokio::test]
 async fn real_a_token_says_who_the_client_is_and_opens_its_pools() -> Result<()> {
     let certificates = Certificates::new(&[]).await?;
-    let node = start_with_tls(&certificates).await?;
+    let node = with_logins(Libra::on(&SharedSpark::find()?.address))
+        .set("libra.security.pools.high-priority.users", "bob");
+    let node = start_with_tls(node, &certificates).await?;
     let token = create_token(
         &node,
         ADMIN_TOKEN,

@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::Result;
 use libra_tests::harness::{
     Cluster, GroupProcess, Libra, Marker, Profile, SharedSpark, SparkServer, StatementList,
     create_token, libra, until,
@@ -13,7 +13,7 @@ use libra_tests::scenarios::balancer::Balancer;
 use reqwest::Method;
 
 use super::clients::{file, java, java_with, variable};
-use crate::common::{TIME_LIMIT, output_of, python};
+use crate::common::{TIME_LIMIT, output_of, python, until_printed};
 use crate::rights::{ADMIN_TOKEN, with_logins};
 
 /// The columns that `cargo dev` gives this table.
@@ -69,11 +69,11 @@ async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result
     let connect = dbeaver(java()?, connect);
 
     // The balancer begins with the first node.
-    until_rounds(&mut superset, 1).await?;
+    until_printed(&mut superset, "round: ", 1).await?;
     balancer.avoid(1);
     cluster.kill9(1)?;
-    let rounds = rounds(&superset)?;
-    until_rounds(&mut superset, rounds + 2).await?;
+    let rounds = superset.printed()?.matches("round: ").count();
+    until_printed(&mut superset, "round: ", rounds + 2).await?;
     flight.await??;
     connect.await??;
 
@@ -109,21 +109,4 @@ async fn long_real_superset_acts_for_its_users_without_an_administrators_token()
     superset.arg(url);
     // Superset first installs itself.
     output_of(superset, 3 * TIME_LIMIT).await.map(drop)
-}
-
-/// Number of rounds that Superset has finished.
-fn rounds(superset: &GroupProcess) -> Result<usize> {
-    Ok(superset.printed()?.matches("round: ").count())
-}
-
-async fn until_rounds(superset: &mut GroupProcess, wanted: usize) -> Result<()> {
-    until("Superset to finish a round", TIME_LIMIT, || {
-        let state = superset.exited().and_then(|ended| {
-            ensure!(ended.is_none(), "Superset has failed");
-            Ok(rounds(superset)? >= wanted)
-        });
-        async move { state }
-    })
-    .await
-    .with_context(|| superset.printed().unwrap_or_default())
 }

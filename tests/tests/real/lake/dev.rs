@@ -84,14 +84,7 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
     with_wrong_key.env("AWS_SECRET_ACCESS_KEY", "wrong");
     expect(with_wrong_key, 1, "refuses the keys").await?;
 
-    Box::pin(use_tables(
-        folder,
-        &store,
-        "delta",
-        "DESCRIBE DETAIL t",
-        false,
-    ))
-    .await?;
+    Box::pin(use_tables(folder, &store, "delta", false)).await?;
 
     expect(delta("--warehouse s3a://team/t")?, 1, "was made with").await?;
     let with_new_folder = delta("--warehouse s3a://lake/t --data-dir new")?;
@@ -102,35 +95,20 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
 async fn long_real_sessions_and_batches_have_iceberg_tables_in_a_bucket() -> Result<()> {
     let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
     let folder = folder.path();
-    Box::pin(use_tables(
-        folder,
-        &store,
-        "iceberg",
-        "DESCRIBE EXTENDED t",
-        false,
-    ))
-    .await
+    Box::pin(use_tables(folder, &store, "iceberg", false)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_a_view_of_a_delta_table_outlives_a_night_without_servers() -> Result<()> {
     let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
-    Box::pin(use_tables(
-        folder.path(),
-        &store,
-        "delta",
-        "DESCRIBE DETAIL t",
-        true,
-    ))
-    .await
+    Box::pin(use_tables(folder.path(), &store, "delta", true)).await
 }
 
-/// Runs `libra dev`, and writes tables in a session and a batch. `describe` shows the format and the folder of `t`.
+/// Runs `libra dev`, and writes tables in a session and a batch.
 async fn use_tables(
     folder: &Path,
     store: &ObjectStore,
     format: &str,
-    describe: &str,
     is_elastic: bool,
 ) -> Result<()> {
     let port = free_port()?;
@@ -164,7 +142,12 @@ async fn use_tables(
     let merge = printed.split('\'').find(|it| it.starts_with("MERGE"));
     sql(merge.unwrap_or_default()).await?;
     sql("CREATE TABLE t AS SELECT id FROM range(2)").await?;
-    let detail = sql(describe).await?;
+    let form = if format == "delta" {
+        "DETAIL"
+    } else {
+        "EXTENDED"
+    };
+    let detail = sql(&format!("DESCRIBE {form} t")).await?;
     ensure!(
         detail.contains(&format!("\"{format}\"")) && detail.contains("s3a://lake/t/t"),
         "{detail}"

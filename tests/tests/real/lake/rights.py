@@ -9,7 +9,7 @@ import sys
 import tempfile
 
 from common import SCHEMA, admin, alice, authors, create_schemas
-from libra_kit import DENIED, equal, eventually, run_cases
+from libra_kit import DENIED, equal, eventually, fails, run_cases
 from libra_kit.users import api, call, check_query_only_reads, session
 from pyspark.sql.functions import expr
 
@@ -34,14 +34,8 @@ def run(user, action, grants=()):
     return statement["result"]["rows"]
 
 
-def refused(user, action, why=""):
-    try:
-        run(user, action)
-    except Exception as error:
-        if DENIED in str(error):
-            return str(error)
-        raise
-    raise AssertionError(f"{user} is not refused {why}")
+def refused(user, action):
+    return fails(lambda: run(user, action), DENIED)
 
 
 @contextlib.contextmanager
@@ -63,7 +57,7 @@ def needs(group, what, action, grants, users):
         right, _, target = missing.partition(" ")
         lower = {"OWN": ["SELECT", "MODIFY"], "MODIFY": ["SELECT"]}.get(right, [])
         with granted(sorted({*grants, *(f"{it} {target}" for it in lower)} - {missing})):
-            assert f"GRANT {right}" in (error := refused("bob", action, f"without {missing}")), error
+            fails(lambda: run("bob", action), DENIED, f"GRANT {right}")
     with granted(grants):
         if all(grant.startswith("SELECT") for grant in grants):
             run("reader", action, grants)

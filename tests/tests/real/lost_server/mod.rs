@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use futures::future::try_join;
-use libra_tests::harness::{GroupProcess, Libra, SparkServer, pyspark, until, until_some};
+use libra_tests::harness::{GroupProcess, Libra, SparkServer, pyspark, until};
 use serde_json::Value;
 
-use crate::common::admin;
+use crate::common::{admin, until_printed};
 
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 const SCRIPT: &str = concat!(
@@ -92,23 +92,6 @@ async fn until_up(node: &Libra, address: &str) -> Result<()> {
     until("the other server to be known", TIME_LIMIT, || async {
         let health: Value = node.api.get("/actuator/health").await?.json(&[200, 503])?;
         Ok(health["components"]["spark"]["details"][address] == "UP")
-    })
-    .await
-}
-
-/// Waits until the users have printed a line this many times.
-async fn until_printed(users: &mut GroupProcess, line: &str, times: usize) -> Result<()> {
-    until_some(&format!("users to print `{line}`"), TIME_LIMIT, || {
-        let printed = users.printed();
-        let ended = users.exited();
-        async move {
-            let printed = printed?;
-            if printed.lines().filter(|it| *it == line).count() >= times {
-                return Ok(Some(()));
-            }
-            ensure!(ended?.is_none(), "{printed}");
-            Ok(None)
-        }
     })
     .await
 }
