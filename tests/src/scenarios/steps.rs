@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use reqwest::RequestBuilder;
+use serde::Deserialize;
 
 use crate::dice::Dice;
 use crate::fault_loop::Client;
@@ -49,6 +50,24 @@ pub(super) fn printed_steps(program: &GroupProcess) -> Result<Vec<String>> {
     let printed = program.printed()?;
     let steps = printed.lines().filter_map(|it| it.strip_prefix("step "));
     Ok(steps.map(str::to_owned).collect())
+}
+
+/// Adds the counts and the broken promises that a script has printed as its last line of JSON.
+pub(super) fn add_outcome(printed: &str, report: &mut Report) -> Result<()> {
+    #[derive(Deserialize)]
+    struct Outcome {
+        counts: BTreeMap<String, usize>,
+        broken: Vec<String>,
+    }
+    let line = printed.lines().rfind(|line| line.starts_with('{'));
+    let outcome: Outcome = serde_json::from_str(line.context("no outcome")?)?;
+    for (name, count) in outcome.counts {
+        report.add(name, count);
+    }
+    for promise in outcome.broken {
+        report.broken(promise);
+    }
+    Ok(())
 }
 
 /// Sends a request. `None` if a client would send it again: there was no response, or one that asks for a retry.

@@ -3,15 +3,14 @@
 //! This file starts the processes. `FaultyFileSystem.java` makes Spark's file systems ask `faults.py` before each call, and Spark
 //! reaches the metastore through `faults.py` too. `main.py` draws the failures, and `examples.py` has fixed ones.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use serde::Deserialize;
+use anyhow::{Result, ensure};
 use serde_json::json;
 
+use super::steps::add_outcome;
 use super::{Options, Scenario};
 use crate::harness::{
     Catalog, GroupProcess, Libra, SparkBuilder, SparkServer, Yarn, free_port, pyspark,
@@ -30,9 +29,6 @@ const S3A: FileSystem = ("s3a", "fs.s3a.S3AFileSystem");
 /// The file system or the metastore fails in a write, on local files and on HDFS: 300 failures (short: 30).
 #[derive(Debug, clap::Args)]
 pub(super) struct Commits {
-    /// Leaves out the fixed examples.
-    #[arg(long)]
-    without_examples: bool,
     /// Keeps all tables in local files, and leaves out the examples that need HDFS.
     #[arg(long, conflicts_with = "lake")]
     without_hdfs: bool,
@@ -44,13 +40,6 @@ pub(super) struct Commits {
     only: String,
 }
 
-/// The last line that `main.py` prints.
-#[derive(Debug, Deserialize)]
-struct Outcome {
-    counts: BTreeMap<String, usize>,
-    broken: Vec<String>,
-}
-
 impl Scenario for Commits {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let folder = tempfile::tempdir()?;
@@ -60,7 +49,7 @@ impl Scenario for Commits {
         let count = options.count(30, 300);
         let mut setup = json!({
             "seed": options.seed, "count": count, "short": options.short, "only": self.only,
-            "examples": !self.without_examples && !self.lake, "folder": folder.path(), "metastore": catalog.metastore().uri(),
+            "examples": !self.lake, "folder": folder.path(), "metastore": catalog.metastore().uri(),
             "filesPort": files_port, "proxyPort": proxy_port, "ready": spark_ready,
         });
         let classes = folder.path().join("classes");
@@ -121,14 +110,7 @@ impl Scenario for Commits {
         let status = script.ended(TIME_LIMIT).await?;
         ensure!(status.success(), "{}", script.tail(60));
         let printed = script.printed()?;
-        let outcome = printed.lines().rfind(|line| line.starts_with('{'));
-        let outcome: Outcome = serde_json::from_str(outcome.context("no outcome")?)?;
-        for (name, count) in outcome.counts {
-            report.add(name, count);
-        }
-        for line in outcome.broken {
-            report.broken(line);
-        }
+        add_outcome(&printed, report)?;
         report.require("failures with `written: no`", count);
         report.require("failures with `written: unknown`", 1);
         Ok(())

@@ -34,11 +34,7 @@ const CELL_WITHIN: Duration = Duration::from_secs(180);
 
 /// Kills the coordinator that a PySpark notebook is connected to: 100 kills (short: 9).
 #[derive(Debug, clap::Args)]
-pub(super) struct Connect {
-    /// Kills at these moments only [default: all].
-    #[arg(long, value_delimiter = ',', value_parser = MOMENTS.map(|(name, _)| name))]
-    at: Vec<String>,
-}
+pub(super) struct Connect {}
 
 /// A moment to kill at: the kind of cell that a notebook runs, and the maximum time after the
 /// beginning of the cell, in ms.
@@ -84,10 +80,8 @@ impl Scenario for Connect {
         let notebooks =
             (0..NOTEBOOKS).map(|number| open_notebook(number, options.seed, &ports, folder));
         let notebooks: Vec<_> = notebooks.collect::<Result<_>>()?;
-        let mut moments = MOMENTS.to_vec();
-        moments.retain(|(name, _)| self.at.is_empty() || self.at.iter().any(|at| at == name));
         let kill = async |turn: usize, dice: &mut Dice| {
-            let (kind, max_delay_ms) = moments[turn % moments.len()];
+            let (kind, max_delay_ms) = MOMENTS[turn % MOMENTS.len()];
             let number = match kind {
                 "queued" => until_queued(&cluster, &notebooks).await?,
                 _ => until_begun(kind, folder).await?,

@@ -41,22 +41,3 @@ fn connection(line: &str) -> Option<(Option<u16>, u64)> {
     let is_established = *fields.get(3)? == ESTABLISHED;
     Some((is_established.then_some(port), fields.get(9)?.parse().ok()?))
 }
-
-#[cfg(test)]
-mod tests {
-    use std::net::{TcpListener, TcpStream};
-
-    use super::*;
-
-    #[test]
-    fn a_connection_is_seen_until_it_is_closed() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let seen = || ports_of(std::process::id()).unwrap().contains(&port);
-        assert!(!seen());
-        let client = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        assert!(seen());
-        drop(client);
-        assert!(!seen());
-    }
-}

@@ -17,17 +17,12 @@ use crate::report::Report;
 pub use cancels::cancel_inserts;
 use site::Site;
 
-const FORMATS: [&str; 3] = ["parquet", "delta", "iceberg"];
-
 /// Two servers and a batch write tables on s3a: 100 pairs of writes and 100 cancels for each format (short: 4 and 6).
 #[derive(Debug, clap::Args)]
 pub(super) struct Lake {
     /// Runs only these parts.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
-    /// The formats of the part `pairs`.
-    #[arg(long, value_delimiter = ',', value_parser = FORMATS, default_values = FORMATS)]
-    pairs_of: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -55,9 +50,7 @@ impl Scenario for Lake {
                 Part::Requests => Box::pin(store::requests(site, report)).await,
                 Part::Committers => Box::pin(store::committers(site, report)).await,
                 Part::Cancels => Box::pin(cancels::run(site, cancels, dice, report)).await,
-                Part::Pairs => {
-                    Box::pin(pairs::run(site, &self.pairs_of, pairs, dice, report)).await
-                }
+                Part::Pairs => Box::pin(pairs::run(site, pairs, dice, report)).await,
                 Part::Locks => Box::pin(locks::run(site, report)).await,
             };
             if let Err(error) = ended {

@@ -39,7 +39,6 @@ while folder.exists():
 
 pub(super) async fn run(
     site: &mut Site,
-    formats: &[String],
     count: usize,
     dice: &mut Dice,
     report: &mut Report,
@@ -55,9 +54,6 @@ pub(super) async fn run(
         .expect(&[201])?;
     let mut users = site.users().await?;
     for (format, kinds) in [("parquet", 2), ("delta", 3), ("iceberg", 3)] {
-        if !formats.iter().any(|it| it == format) {
-            continue;
-        }
         let table = &users[0].create(&format!("pairs_{format}"), format).await?;
         let mut rows = users[1].rows(table).await?;
         for (number, turn) in (1_u64..).zip(0..count) {

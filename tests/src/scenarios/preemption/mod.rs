@@ -1,14 +1,13 @@
 //! Preempts tasks of mixed load, on two executors with the task reaper. `preempt.py` has the load and the checks.
 
-use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde::Deserialize;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::steps::add_outcome;
 use super::{Options, Scenario};
 use crate::harness::{Libra, SparkBuilder, SparkServer, libra_binary, pyspark};
 use crate::report::Report;
@@ -19,13 +18,6 @@ const TIME_LIMIT: Duration = Duration::from_hours(1);
 #[derive(Debug, clap::Args)]
 pub(super) struct Preemption {}
 
-/// What `preempt.py` prints.
-#[derive(Debug, Deserialize)]
-struct Outcome {
-    counts: BTreeMap<String, usize>,
-    broken: Vec<String>,
-}
-
 impl Scenario for Preemption {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
         let count = options.count(5, 300);
@@ -34,13 +26,7 @@ impl Scenario for Preemption {
             .with_shipped_task_settings();
         let arguments = [options.seed.to_string(), count.to_string()];
         let printed = run_script(spark, "src/scenarios/preemption/preempt.py", &arguments).await?;
-        let outcome: Outcome = serde_json::from_str(&printed)?;
-        for (name, count) in outcome.counts {
-            report.add(name, count);
-        }
-        for promise in outcome.broken {
-            report.broken(promise);
-        }
+        add_outcome(&printed, report)?;
         report.require("preempted tasks", count);
         Ok(())
     }
