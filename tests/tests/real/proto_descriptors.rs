@@ -104,7 +104,7 @@ fn describe(files: FileDescriptorSet) -> Result<BTreeMap<String, String>> {
 fn real_our_subset_of_the_protocol_is_sparks_own() -> Result<()> {
     let ours = describe(protox::compile(["spark/connect.proto"], [PROTO_DIR])?)?;
     let theirs = describe(pyspark_descriptors()?)?;
-    assert!(ours.len() > 240, "ours was not read");
+    assert!(ours.len() > 250, "ours was not read");
     for (name, fact) in &ours {
         assert_eq!(Some(fact), theirs.get(name), "{name}");
     }

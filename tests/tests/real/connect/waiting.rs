@@ -84,23 +84,20 @@ async fn real_a_client_waits_when_the_queue_is_full() -> Result<()> {
 #[tokio::test]
 async fn real_a_statement_that_waits_for_a_table_can_be_cancelled() -> Result<()> {
     let (spark, libra) = coordinator().await?;
-    let marker = Marker::new();
+    let (api, marker) = (&libra.api, Marker::new());
     let create = |query: &str| format!("CREATE TABLE waiting_{marker} AS {query}");
-    let first = begin(&libra.api, &create(&marker.sleeping(600_000))).await?;
+    let first = begin(api, &create(&marker.sleeping(600_000))).await?;
     spark.rest.until_running(marker, TIME_LIMIT).await?;
 
-    let second = begin(&libra.api, &create("SELECT 1 AS id")).await?;
-    libra.api.cancel("default", &second).await?;
+    let second = begin(api, &create("SELECT 1 AS id")).await?;
+    api.cancel("default", &second).await?;
 
     assert_eq!(
-        libra.api.ended(&second, TIME_LIMIT).await?.state,
+        api.ended(&second, TIME_LIMIT).await?.state,
         State::Cancelled
     );
-    assert_eq!(libra.api.statement(&first).await?.state, State::Running);
-    libra.api.cancel("default", &first).await?;
-    assert_eq!(
-        libra.api.ended(&first, TIME_LIMIT).await?.state,
-        State::Cancelled
-    );
+    assert_eq!(api.statement(&first).await?.state, State::Running);
+    api.cancel("default", &first).await?;
+    assert_eq!(api.ended(&first, TIME_LIMIT).await?.state, State::Cancelled);
     Ok(())
 }

@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt as _;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
-use libra_tests::harness::{Libra, Submit, until_some};
+use libra_tests::harness::{Libra, Submit, until, until_some};
 use libra_tests::scene::NOWHERE;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -218,12 +218,9 @@ async fn launch_and_close(kubernetes: &Kubernetes, home: &str, mut conf: Value) 
     let name = pod["metadata"]["name"]
         .as_str()
         .context("a pod without a name")?;
-    until_some("the pod to be deleted", TIME_LIMIT, || async {
+    until("the pod to be deleted", TIME_LIMIT, || async {
         let deleted = kubernetes.seen().deleted;
-        Ok(deleted
-            .iter()
-            .any(|path| path.ends_with(name))
-            .then_some(()))
+        Ok(deleted.iter().any(|path| path.ends_with(name)))
     })
     .await?;
     let ended = libra.api.statement(&queued.job_id).await?;

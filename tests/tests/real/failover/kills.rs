@@ -5,7 +5,7 @@ use libra_tests::harness::{Cluster, Marker, Profile, SharedSpark, Submit, until}
 use libra_tests::scene::{session_owned_by, succeeded};
 use serde_json::json;
 
-use crate::common::{TIME_LIMIT, run_in};
+use crate::common::{TIME_LIMIT, finish, run_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_a_statement_outlives_the_owner_of_its_session() -> Result<()> {
@@ -42,8 +42,7 @@ async fn real_a_statement_outlives_the_owner_of_its_session() -> Result<()> {
         spark.rest.ran(other, 1).await?;
     }
     for id in &ids {
-        let ended = cluster.api(*id)?.ended(&job, TIME_LIMIT).await?;
-        succeeded(&ended)?;
+        let ended = finish(cluster.api(*id)?, &job).await?;
         ensure!(ended.rows()[0][0] == json!(marker.number()), "{ended:?}");
     }
     spark.rest.ran(marker, 1).await?;

@@ -7,7 +7,7 @@ use libra_tests::harness::{Marker, SessionState, SharedSpark, State, Submit};
 use serde_json::json;
 
 use super::{isolated, logged, logged_once, until_state};
-use crate::common::{TIME_LIMIT, close_session, create_session, result, run_in};
+use crate::common::{TIME_LIMIT, close_session, create_session, finish, result, run_in};
 
 #[tokio::test]
 async fn real_a_closed_session_keeps_its_results_and_opens_anew() -> Result<()> {
@@ -79,8 +79,7 @@ async fn real_idle_sessions_are_gone_after_the_timeout_and_busy_ones_are_not() -
     let line = logged_once(&libra, "session closed", "user-bob").await?;
     assert!(line.contains("reason=\"idle\""), "{line}");
     assert_eq!(result(api, &old).await?, read);
-    let busy = api.ended(&busy.job_id, TIME_LIMIT).await?;
-    assert_eq!(busy.state, State::Succeeded, "{:?}", busy.error);
+    let busy = finish(api, &busy.job_id).await?;
     assert!(busy.execution_time_ms.unwrap_or_default() > 6_000);
     until_state(api, "user-busy", SessionState::Closed).await?;
     assert_eq!(api.session("patient").await?.state, SessionState::Idle);

@@ -52,12 +52,8 @@ async fn real_guide_three_terminals_answer_rightly_in_their_pools() -> Result<()
         let listed = api
             .statements(&format!("session=default&pool={pool}"))
             .await?;
-        let ids: Vec<&str> = listed
-            .statements
-            .iter()
-            .map(|s| s.job_id.as_str())
-            .collect();
-        assert_eq!(ids, [statement.job_id.as_str()], "statements in {pool}");
+        let ids = Vec::from_iter(listed.statements.iter().map(|it| &it.job_id));
+        assert_eq!(ids, [&statement.job_id], "statements in {pool}");
     }
     Ok(())
 }

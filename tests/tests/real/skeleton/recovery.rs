@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use libra_proto::types::JobId;
-use libra_tests::harness::{Api, Libra, Marker, SessionState, SharedSpark, Statement, Submit};
+use libra_tests::harness::{Api, Libra, Marker, SessionState, SharedSpark, Statement};
 use serde_json::{Value, json};
 
 use crate::common::{TIME_LIMIT, begin, coordinator, finish, result, run, try_run};
@@ -19,14 +19,12 @@ async fn real_a_panicking_session_actor_comes_back_and_its_statements_go_on() ->
         .await?;
     let api = &libra.api;
     let long = Marker::new();
-    let running = api
-        .submit("default", &Submit::sql(long.sleeping(10_000)))
-        .await?;
+    let running = begin(api, &long.sleeping(10_000)).await?;
     spark.rest.until_running(long, TIME_LIMIT).await?;
 
     let mut others = Vec::new();
     while !libra.log()?.contains("failpoint session-actor-panic panic") {
-        let state = api.statement(&running.job_id).await?.state;
+        let state = api.statement(&running).await?.state;
         assert!(
             !state.has_ended(),
             "the actor did not panic while a statement ran"
@@ -35,7 +33,7 @@ async fn real_a_panicking_session_actor_comes_back_and_its_statements_go_on() ->
         let job = begin(api, &marker.sleeping(10)).await?;
         others.push((job, marker));
     }
-    for (job, marker) in others.iter().chain([&(running.job_id, long)]) {
+    for (job, marker) in others.iter().chain([&(running, long)]) {
         let ended = finish(api, job).await?;
         assert_eq!(ended.rows()[0][0], json!(marker.number()));
         spark.rest.ran(*marker, 1).await?;
