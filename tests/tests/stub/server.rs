@@ -1,19 +1,16 @@
-//! Tests of the stub's own server: faults of connections and calls.
+//! The stub's faults take effect. Tests of recovery would also pass if they did not.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tonic::Code;
 
+use libra_tests::harness::until;
+use libra_tests::scene::TIME_LIMIT;
 use libra_tests::stub::conformance::probe::{Probe, new_id};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::faults::{Fault, Lose, Method};
-use libra_tests::stub::net::Mode;
 use libra_tests::stub::server::StubSpark;
-
-const LIMIT: Duration = Duration::from_secs(20);
-/// A statement that runs until it is interrupted.
-const HANG: &str = "/* stub: hang */ SELECT 1";
 
 async fn started() -> (StubSpark, Probe) {
     let stub = StubSpark::start(Settings::default()).await.unwrap();
@@ -21,37 +18,17 @@ async fn started() -> (StubSpark, Probe) {
     (stub, probe)
 }
 
-fn fault(method: Method) -> Fault {
-    Fault {
-        method,
-        delay_ms: 0,
-        lose: Lose::Nothing,
-        cut_after: None,
-        times: 1,
-    }
-}
-
-async fn until(what: &str, look: impl Fn() -> bool) {
-    let deadline = Instant::now() + LIMIT;
-    while !look() {
-        assert!(Instant::now() < deadline, "waited in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
 #[tokio::test]
 async fn a_lost_answer_has_taken_effect_a_lost_request_has_not() {
     let (stub, probe) = started().await;
     for (lose, runs) in [(Lose::Request, 0), (Lose::Answer, 1)] {
         let operation = new_id();
-        stub.faults().add(Fault {
-            lose,
-            ..fault(Method::ExecutePlan)
-        });
+        let runs_in_stub = || stub.ledger(|ledger| ledger.of_operation(&operation).len());
+        stub.faults()
+            .add(Fault::losing(Method::ExecutePlan, lose, 1));
         let read = probe.execute(&operation, "SELECT 1").await.rest().await;
         assert_eq!(read.failure.unwrap().code, Code::Unavailable);
-        let ran = stub.ledger(|ledger| ledger.of_operation(&operation).len());
-        assert_eq!(ran, runs);
+        assert_eq!(runs_in_stub(), runs);
         assert!(
             probe
                 .execute(&operation, "SELECT 1")
@@ -60,8 +37,7 @@ async fn a_lost_answer_has_taken_effect_a_lost_request_has_not() {
                 .await
                 .is_complete()
         );
-        let ran = stub.ledger(|ledger| ledger.of_operation(&operation).len());
-        assert_eq!(ran, 1);
+        assert_eq!(runs_in_stub(), 1);
     }
 }
 
@@ -71,7 +47,7 @@ async fn a_late_request_arrives_though_its_client_has_left() {
     let operation = new_id();
     stub.faults().add(Fault {
         delay_ms: 100,
-        ..fault(Method::ExecutePlan)
+        ..Fault::losing(Method::ExecutePlan, Lose::Nothing, 1)
     });
     let call = probe.execute(&operation, "SELECT 1");
     assert!(
@@ -79,14 +55,12 @@ async fn a_late_request_arrives_though_its_client_has_left() {
             .await
             .is_err()
     );
-    assert_eq!(
-        stub.ledger(|ledger| ledger.of_operation(&operation).len()),
-        0
-    );
-    until("the late request", || {
-        stub.ledger(|ledger| ledger.of_operation(&operation).len()) == 1
+    assert!(stub.executions().is_empty());
+    until("the late request", TIME_LIMIT, || async {
+        Ok(stub.executions().len() == 1)
     })
-    .await;
+    .await
+    .unwrap();
 }
 
 #[tokio::test]
@@ -95,7 +69,7 @@ async fn a_stream_can_be_cut_after_some_responses() {
     let operation = new_id();
     stub.faults().add(Fault {
         cut_after: Some(3),
-        ..fault(Method::ExecutePlan)
+        ..Fault::losing(Method::ExecutePlan, Lose::Nothing, 1)
     });
     let read = probe.execute(&operation, "SELECT 1").await.rest().await;
     assert_eq!(read.responses.len(), 3);
@@ -106,41 +80,19 @@ async fn a_stream_can_be_cut_after_some_responses() {
 }
 
 #[tokio::test]
-async fn reset_connections_end_streams_and_the_next_call_connects_anew() {
+async fn a_client_that_does_not_read_holds_the_server_back() {
     let (stub, probe) = started().await;
     let operation = new_id();
-    let mut running = probe.execute(&operation, HANG).await;
-    running.first().await.unwrap();
-    stub.net().reset_connections();
-    assert!(running.rest().await.failure.is_some());
-    let ended = stub.ledger(|ledger| ledger.of_operation(&operation)[0].outcome);
-    assert_eq!(ended, None, "it runs on");
-    assert!(probe.run("SELECT 1").await.unwrap().is_complete());
-}
-
-#[tokio::test]
-async fn a_refusing_port_refuses_and_a_black_hole_is_silent_until_it_heals() {
-    let (stub, probe) = started().await;
-    stub.net().set_mode(Mode::BlackHole);
-    let call = probe.run("SELECT 1");
-    tokio::pin!(call);
-    let silent = tokio::time::timeout(Duration::from_millis(100), &mut call).await;
-    assert!(silent.is_err());
-    stub.net().set_mode(Mode::Open);
-    assert!(call.await.unwrap().is_complete());
-
-    stub.net().set_mode(Mode::Refuse);
-    let endpoint = stub.endpoint();
-    let deadline = Instant::now() + LIMIT;
-    while Probe::at(&endpoint).await.is_ok() {
-        assert!(Instant::now() < deadline, "still accepts");
-    }
-    assert!(
-        probe.run("SELECT 1").await.unwrap().is_complete(),
-        "old ones live on"
-    );
-    stub.net().set_mode(Mode::Open);
-    while Probe::at(&endpoint).await.is_err() {
-        assert!(Instant::now() < deadline, "still refuses");
-    }
+    let sql = "/* stub: rows=400000 row_bytes=100 batch_rows=1000 */ SELECT 1";
+    let mut running = probe.execute(&operation, sql).await;
+    let first = running.first().await.unwrap();
+    // The result has 40 MB. If all of it had been sent, the first response would no longer be in
+    // the retry buffer.
+    let mut other = probe.reattach(&operation, None).await;
+    assert_eq!(other.first().await.unwrap(), first);
+    let read = other.rest().await;
+    assert!(read.is_complete());
+    assert_eq!(read.rows(), 400_000);
+    drop(running);
+    drop(stub);
 }
