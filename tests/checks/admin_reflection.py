@@ -3,50 +3,41 @@
     admin_reflection.py REST_URL FOURTH_ID FOURTH_GRPC FRESH_GRPC NODE_GRPC...
 
 The nodes are one cluster in ISOLATED mode with a stub instead of Spark. FOURTH is a running node without a cluster.
-FRESH is an unused cluster with one node. Prints requests and responses. Fails if a response is wrong, or if a call of
+FRESH is an unused cluster with one node. Prints the requests. Fails if a response is wrong, or if a call of
 the service was not made.
 """
 
-import json
 import sys
 import time
-import urllib.request
+from itertools import islice
+from types import SimpleNamespace
 
 import grpc
-from google.protobuf import any_pb2, json_format, message_factory
+from google.protobuf import json_format, message_factory
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.rpc import error_details_pb2, status_pb2
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import (
     ProtoReflectionDescriptorDatabase,
 )
+from libra_kit import Rest, wait_until
 
 SERVICE = "libra.admin.v1.Admin"
 CALLED = set()
 
 
-class Refused(Exception):
-    """A status other than OK, with its details."""
-
-    def __init__(self, error):
-        super().__init__(f"{error.code().name}: {error.details()}")
-        self.code = error.code().name
-        self.reason, self.metadata, self.fields, self.retry = "", {}, [], None
-        trailers = dict(error.trailing_metadata() or [])
-        status = status_pb2.Status.FromString(trailers.get("grpc-status-details-bin", b""))
-        for detail in status.details:
-            self.read(detail)
-
-    def read(self, detail: any_pb2.Any):
-        for kind in ("ErrorInfo", "BadRequest", "RetryInfo"):
-            message = getattr(error_details_pb2, kind)()
-            if detail.Unpack(message):
-                if kind == "ErrorInfo":
-                    assert message.domain == "libra", message
-                    self.reason, self.metadata = message.reason, dict(message.metadata)
-                elif kind == "BadRequest":
-                    self.fields = [violation.field for violation in message.field_violations]
-                else:
-                    self.retry = message.retry_delay.ToTimedelta().total_seconds()
+def refusal(action):
+    """The status with which `action` fails, and its details."""
+    try:
+        answer = action()
+    except grpc.RpcError as error:
+        info, bad = error_details_pb2.ErrorInfo(), error_details_pb2.BadRequest()
+        for detail in status_pb2.Status.FromString(dict(error.trailing_metadata())["grpc-status-details-bin"]).details:
+            detail.Unpack(info)
+            detail.Unpack(bad)
+        assert info.domain == "libra", error
+        fields = [violation.field for violation in bad.field_violations]
+        return SimpleNamespace(code=error.code().name, reason=info.reason, metadata=dict(info.metadata), fields=fields)
+    raise AssertionError(f"not refused: {answer}")
 
 
 class Client:
@@ -60,6 +51,7 @@ class Client:
         self.service = DescriptorPool(database).FindServiceByName(service)
 
     def method(self, name):
+        CALLED.add(name)
         method = self.service.methods_by_name[name]
         request = message_factory.GetMessageClass(method.input_type)
         answer = message_factory.GetMessageClass(method.output_type)
@@ -70,65 +62,24 @@ class Client:
                          response_deserializer=answer.FromString)
         return request, call
 
-    def call(self, called, /, timeout=30, show=True, **fields):
+    def call(self, called, /, **fields):
+        """Returns the response, or an iterator if the method streams."""
+        print(called, fields)
         request, call = self.method(called)
-        if self.service.full_name == SERVICE:
-            CALLED.add(called)
-        message = json_format.ParseDict(fields, request())
-        try:
-            answer = call(message, timeout=timeout)
-        except grpc.RpcError as error:
-            refused = Refused(error)
-            print(f"{called} {json.dumps(fields)}\n  -> {refused} [{refused.reason}]")
-            raise refused from None
-        shown = json_format.MessageToDict(answer)
-        if show:
-            text = json.dumps(shown)
-            print(f"{called} {json.dumps(fields)}\n  -> {text if len(text) < 400 else text[:400] + ' …'}")
-        return answer
-
-    def stream(self, called, /, timeout=30, **fields):
-        request, call = self.method(called)
-        CALLED.add(called)
-        return call(json_format.ParseDict(fields, request()), timeout=timeout)
+        return call(json_format.ParseDict(fields, request()), timeout=60)
 
     def refused(self, code, reason, called, /, **fields):
-        try:
-            answer = self.call(called, **fields)
-        except Refused as refused:
-            assert (refused.code, refused.reason) == (code, reason), (str(refused), refused.reason)
-            return refused
-        raise AssertionError(f"{called} {fields} was answered: {answer}")
+        refused = refusal(lambda: self.call(called, **fields))
+        assert (refused.code, refused.reason) == (code, reason), refused
+        return refused
+
+    def invalid(self, field, called, /, **fields):
+        refused = self.refused("INVALID_ARGUMENT", "INVALID_REQUEST", called, **fields)
+        assert refused.fields == [field], refused
 
 
-class Rest:
-    def __init__(self, base):
-        self.base = base
-
-    def ask(self, method, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        headers = {"Content-Type": "application/json"} if data else {}
-        request = urllib.request.Request(self.base + path, data, headers, method=method)
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return json.load(answer)
-
-    def submit(self, session, code, wait=0, **more):
-        path = f"/api/v1/sessions/{session}/statements?wait={wait}"
-        return self.ask("POST", path, {"code": code, **more})
-
-    def statement(self, job, path=""):
-        return self.ask("GET", f"/api/v1/statements/{job}{path}")
-
-
-def until(what, check, limit=40):
-    """Waits until `check` returns a true value, and returns it."""
-    deadline = time.monotonic() + limit
-    while time.monotonic() < deadline:
-        found = check()
-        if found:
-            return found
-        time.sleep(0.05)
-    raise AssertionError(f"not within {limit} s: {what}")
+def until_state(rest, jobs, state):
+    wait_until(f"{jobs} to be {state}", lambda: all(rest.call("GET", f"statements/{job}")["state"] == state for job in jobs))
 
 
 def name_of(message, field):
@@ -136,22 +87,14 @@ def name_of(message, field):
     return enum.values_by_number[getattr(message, field)].name
 
 
-def health_and_reflection(node):
-    assert node.services >= {SERVICE, "grpc.health.v1.Health"}, node.services
+def until_health(node, status, service=""):
     health = Client(node.address, "grpc.health.v1.Health")
-    for service in ("", SERVICE):
-        until(
-            f"{service or 'the node'} to be SERVING",
-            lambda: name_of(health.call("Check", service=service), "status") == "SERVING",
-            limit=5,
-        )
-    return health
+    wait_until(status, lambda: name_of(health.call("Check", service=service), "status") == status)
 
 
 def sessions_and_statements(node, rest):
     for session in ("ann", "bob", "cem"):
-        ended = rest.submit(session, "/* stub: rows=7 */ SELECT 1", wait=30, user=session)
-        assert ended["state"] == "succeeded", ended
+        rest.sql("SELECT 1", session=session, user=session)
     listed = node.call("ListSessions", limit=2)
     assert len(listed.sessions) == 2 and listed.total == 3 and listed.next == "bob", listed
     rest_of_them = node.call("ListSessions", after=listed.next)
@@ -161,12 +104,11 @@ def sessions_and_statements(node, rest):
     assert shown.user == "ann" and name_of(shown, "state") == "SESSION_STATE_IDLE", shown
     refused = node.refused("NOT_FOUND", "SESSION_NOT_FOUND", "GetSession", session_id="nobody")
     assert refused.metadata == {"session_id": "nobody"}, refused.metadata
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "GetSession", session_id="a b")
-    assert refused.fields == ["session_id"], refused.fields
+    node.invalid("session_id", "GetSession", session_id="a b")
 
-    hanging = [rest.submit("ann", f"/* stub: hang */ SELECT {n}", user="ann")["jobId"] for n in range(3)]
-    other = rest.submit("bob", "/* stub: hang */ SELECT 9", user="bob")["jobId"]
-    until("all to run", lambda: all(rest.statement(job)["state"] == "running" for job in [*hanging, other]))
+    hanging = [rest.submit(f"/* stub: hang */ SELECT {n}", session="ann", user="ann")["jobId"] for n in range(3)]
+    other = rest.submit("/* stub: hang */ SELECT 9", session="bob", user="bob")["jobId"]
+    until_state(rest, [*hanging, other], "running")
     page = node.call("ListStatements", filter={"user": "ann", "states": ["STATEMENT_STATE_RUNNING"]})
     assert [s.job_id for s in page.statements] == hanging[::-1], page
     assert len(node.call("ListStatements", limit=2).statements) == 2
@@ -174,8 +116,7 @@ def sessions_and_statements(node, rest):
     assert one.code.endswith("SELECT 0") and one.session_id == "ann", one
     node.refused("NOT_FOUND", "STATEMENT_NOT_FOUND", "GetStatement", job_id="job-999999")
 
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "CancelStatements")
-    assert refused.fields == ["filter"], refused.fields
+    node.invalid("filter", "CancelStatements")
     dry = node.call("CancelStatements", filter={"session_id": "ann"}, dry_run=True)
     assert [s.job_id for s in dry.statements] == hanging, dry
     long_ago = node.call("CancelStatements", filter={"running_longer_than_ms": 3_600_000})
@@ -183,8 +124,8 @@ def sessions_and_statements(node, rest):
     cut = node.call("CancelStatements", filter={"session_id": "ann"}, limit=2)
     assert [s.job_id for s in cut.statements] == hanging[:2] and cut.remaining == 1, cut
     node.call("CancelStatements", filter={"job_ids": [hanging[2]]})
-    until("the cancelled ones to end", lambda: all(rest.statement(j)["state"] == "cancelled" for j in hanging))
-    assert rest.statement(other)["state"] == "running", "nobody asked for its end"
+    until_state(rest, hanging, "cancelled")
+    until_state(rest, [other], "running")
     return other
 
 
@@ -213,19 +154,18 @@ def pools(node, rest):
     assert made.made and made.pool.record.weight == 2 and made.pool.record.min_share == 0, made
     changed = node.call("SetPool", name="nightly", settings={"maxRunning": "1"})
     assert not changed.made and changed.pool.record.weight == 2 and changed.pool.record.max_running == 1, changed
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetPool", name="nightly", settings={"weight": "0"})
-    assert refused.fields == ["weight"], refused.fields
+    node.invalid("weight", "SetPool", name="nightly", settings={"weight": "0"})
     paused = node.call("PausePool", name="nightly")
     assert paused.changed and paused.pool.record.paused, paused
     assert not node.call("PausePool", name="nightly").changed
-    queued = rest.submit("ann", "/* stub: rows=1 */ SELECT 5", wait=1, pool="nightly")
+    queued = rest.submit("/* stub: rows=1 */ SELECT 5", session="ann", wait=1, pool="nightly")
     assert queued["state"] == "queued", queued
     listed = {p.record.name: p for p in node.call("ListPools").pools}
     assert listed["nightly"].queued == 1 and listed["nightly"].record.paused, listed
     node.refused("FAILED_PRECONDITION", "POOL_IN_USE", "RemovePool", name="nightly")
     assert node.call("ResumePool", name="nightly").changed
-    until("what was queued to run", lambda: rest.statement(queued["jobId"])["state"] == "succeeded")
-    until("the pool to be empty", lambda: not {p.record.name: p for p in node.call("ListPools", show=False).pools}["nightly"].running)
+    until_state(rest, [queued["jobId"]], "succeeded")
+    wait_until("the pool to be empty", lambda: not {p.record.name: p for p in node.call("ListPools").pools}["nightly"].running)
     node.call("RemovePool", name="nightly")
     node.refused("NOT_FOUND", "POOL_NOT_FOUND", "PausePool", name="nightly")
     node.refused("FAILED_PRECONDITION", "POOL_PROTECTED", "RemovePool", name="default")
@@ -235,8 +175,7 @@ def server_groups(node):
     [listed] = node.call("ListServerGroups").server_groups
     assert listed.name == "default" and listed.servers and listed.settings.has_addresses, listed
     assert "interactive" in node.call("GetServerGroup", name="default").server_group.pools
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "SetServerGroup", name="bi", settings={"max": "2"})
-    assert refused.fields == ["spark.launch.master"], refused.fields
+    node.invalid("spark.launch.master", "SetServerGroup", name="bi", settings={"max": "2"})
     assert not node.call("ReplaceServers", name="default").changed
     assert not node.call("RemoveServerGroup", name="default").changed
     node.refused("NOT_FOUND", "SERVER_GROUP_NOT_FOUND", "RemoveServerGroup", name="bi")
@@ -247,8 +186,7 @@ def servers(node):
     added = node.call("AddServer", connection=f"{name}/;user_id=x", slots=2)
     assert added.changed and (added.server.id, added.server.slots) == (name, 2), added
     assert not node.call("AddServer", connection=name).changed
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "AddServer", connection="http://x")
-    assert refused.fields == ["connection"], refused.fields
+    node.invalid("connection", "AddServer", connection="http://x")
     changed = node.call("ChangeServer", id=name, draining=True)
     assert changed.changed and changed.server.state != added.server.state and changed.server.slots == 2, changed
     listed = {e.id: e for e in node.call("ListServers").servers}
@@ -265,20 +203,20 @@ def servers(node):
 
 def members(nodes, fourth, fourth_grpc):
     node = nodes[0]
-    refused = node.refused("INVALID_ARGUMENT", "INVALID_REQUEST", "AddNode", node_id=0, address="x")
-    assert refused.fields == ["node_id"], refused.fields
+    node.invalid("node_id", "AddNode", node_id=0, address="x")
+    node.invalid("address", "AddNode", node_id=9, address="nowhere")
+    assert refusal(lambda: node.call("AddNode", node_id=9, address=nodes[1].address)).code == "FAILED_PRECONDITION"
     added = nodes[1].call("AddNode", node_id=fourth, address=fourth_grpc)
     assert any(m.node_id == fourth and not m.voter for m in added.members), added
     promoted = nodes[2].call("PromoteNode", node_id=fourth)
     assert any(m.node_id == fourth and m.voter for m in promoted.members), promoted
     new = Client(fourth_grpc)
-    until("the fourth to be registered", lambda: [n for n in node.call("ClusterStatus", show=False).nodes if n.node_id == fourth and name_of(n, "state") == "NODE_STATE_UP"])
+    wait_until("the fourth to be registered", lambda: [n for n in node.call("ClusterStatus").nodes if n.node_id == fourth and name_of(n, "state") == "NODE_STATE_UP"])
     drained = new.call("DrainNode", node_id=1)
     assert drained.changed and drained.sessions_left == 0 and drained.leader != 1, drained
-    health = Client(node.address, "grpc.health.v1.Health")
-    until("the drained node to say so", lambda: name_of(health.call("Check", show=False), "status") == "NOT_SERVING")
+    until_health(node, "NOT_SERVING")
     assert node.call("UndrainNode", node_id=1).changed
-    until("the node to serve again", lambda: name_of(health.call("Check", show=False), "status") == "SERVING")
+    until_health(node, "SERVING")
     leader = node.call("ClusterStatus").leader
     to = next(n for n in (1, 2, 3) if n != leader)
     handed = nodes[2].call("TransferLeadership", to_node=to)
@@ -315,7 +253,7 @@ def nodes_themselves(node):
 
 
 def tokens(node):
-    made = node.call("CreateToken", user="ann", groups=["g"], lifetime_ms=60_000, show=False)
+    made = node.call("CreateToken", user="ann", groups=["g"], lifetime_ms=60_000)
     assert made.secret.startswith(f"libra_{made.token.id}_"), made.token
     # The lifetime starts at the request, but `created_at_ms` is the time of the commit, a little later.
     assert 50_000 < made.token.expires_at_ms - made.token.created_at_ms <= 60_001, made.token
@@ -342,87 +280,46 @@ def grants(node):
 
 
 def events(nodes):
-    first = []
-    for told in nodes[0].stream("WatchEvents", timeout=10, oldest=True):
-        if told.HasField("event"):
-            first.append((told.position.index, told.position.ordinal, told.event.WhichOneof("kind")))
-        if len(first) >= 30:
-            break
-    kinds = {kind for _, _, kind in first}
-    assert "leader_elected" in kinds or "session_created" in kinds, kinds
-    print(f"WatchEvents oldest\n  -> {len(first)} events: {sorted(kinds)}")
-    index, ordinal, _ = first[9]
-    again = []
-    for told in nodes[1].stream("WatchEvents", timeout=10, after={"index": index, "ordinal": ordinal}):
-        if told.HasField("event"):
-            again.append((told.position.index, told.position.ordinal, told.event.WhichOneof("kind")))
-        if len(again) >= 20:
-            break
-    assert again == first[10:30], "another node goes on where the first one was left"
-    chosen = nodes[1].stream("WatchEvents", timeout=10, oldest=True, session_id="bob", kinds=["EVENT_KIND_SESSION_MOVED"])
-    moved = next(iter(chosen))
+    def read(node, count, **fields):
+        return list(islice((it for it in node.call("WatchEvents", **fields) if it.HasField("event")), count))
+
+    def summary(told):
+        return [(it.position, it.event.WhichOneof("kind")) for it in told]
+
+    first = summary(read(nodes[0], 30, oldest=True))
+    assert {kind for _, kind in first} & {"leader_elected", "session_created"}, first
+    again = summary(read(nodes[1], 20, after=json_format.MessageToDict(first[9][0])))
+    assert again == first[10:], "another node goes on where the first one was left"
+    [moved] = read(nodes[1], 1, oldest=True, session_id="bob", kinds=["EVENT_KIND_SESSION_MOVED"])
     assert moved.event.session_moved.session_id == "bob", moved
-    for begin, reason in [({"index": 0, "ordinal": 0}, "EVENTS_EXPIRED"), ({"index": 10**9, "ordinal": 0}, "EVENTS_AHEAD")]:
-        try:
-            next(iter(nodes[0].stream("WatchEvents", timeout=10, after=begin)))
-            raise AssertionError(f"{begin} was answered")
-        except grpc.RpcError as error:
-            refused = Refused(error)
-            assert (refused.code, refused.reason) == ("OUT_OF_RANGE", reason), (str(refused), refused.reason)
-            assert reason != "EVENTS_EXPIRED" or int(refused.metadata["oldest_index"]) >= 0
+    for index, reason in [(0, "EVENTS_EXPIRED"), (10**9, "EVENTS_AHEAD")]:
+        refused = refusal(lambda: read(nodes[0], 1, after={"index": index}))
+        assert (refused.code, refused.reason) == ("OUT_OF_RANGE", reason), refused
+        assert reason != "EVENTS_EXPIRED" or "oldest_index" in refused.metadata
 
 
 def backup(node, fresh):
-    before = {s.session_id: name_of(s, "state") for s in node.call("ListSessions").sessions}
-    jobs = [s.job_id for s in node.call("ListStatements", limit=1000, show=False).statements]
-    pools_before = sorted(p.record.name for p in node.call("ListPools", show=False).pools)
-    data, done, info = b"", None, None
-    for part in node.stream("Backup", timeout=60):
-        kind = part.WhichOneof("part")
-        if kind == "info":
-            info = part.info
-        elif kind == "data":
-            data += part.data
-        else:
-            done = part.done
-    assert info and done and done.bytes == len(data) and data.startswith(b"LIBRABK2"), done
-    assert done.sessions == len(before) and done.statements >= len(jobs), done
-    print(f"Backup\n  -> {len(data)} bytes, {done.sessions} sessions, {done.statements} statements")
+    """`cluster/backups.rs` compares what is restored."""
+    first, *parts, last = node.call("Backup")
+    data, done = b"".join(part.data for part in parts), last.done
+    assert first.HasField("info") and done.bytes == len(data) and data.startswith(b"LIBRABK2"), done
+    assert done.sessions == len(node.call("ListSessions").sessions), done
 
-    def restore(bytes_, **start):
+    def restore(file, other_cluster=True, dry_run=False):
         request, call = fresh.method("Restore")
-        CALLED.add("Restore")
-        yield_from = [request(start=start)] + [request(data=bytes_[at:at + 65536]) for at in range(0, len(bytes_), 65536)]
-        try:
-            answer = call(iter(yield_from), timeout=60)
-            print(f"Restore {start}\n  -> {json.dumps(json_format.MessageToDict(answer))[:400]}")
-            return answer
-        except grpc.RpcError as error:
-            raise Refused(error) from None
+        chunks = [request(data=file[at:at + 65536]) for at in range(0, len(file), 65536)]
+        return call(iter([request(start={"other_cluster": other_cluster, "dry_run": dry_run}), *chunks]), timeout=60)
 
-    for bytes_, start, reason in [
-        (data, {}, "OTHER_CLUSTER"),
-        (data[:-9], {"other_cluster": True}, "MALFORMED_BACKUP"),
-        (data[:200] + b"x" + data[201:], {"other_cluster": True}, "MALFORMED_BACKUP"),
-    ]:
-        try:
-            restore(bytes_, **start)
-            raise AssertionError(f"{reason}: was restored")
-        except Refused as refused:
-            assert refused.reason == reason, (str(refused), refused.reason)
-    dry = restore(data, other_cluster=True, dry_run=True)
-    assert dry.sessions == len(before) and dry.index == 0, dry
-    restored = restore(data, other_cluster=True)
+    assert refusal(lambda: restore(data, other_cluster=False)).reason == "OTHER_CLUSTER"
+    for damaged in (data[:-9], data[:200] + bytes([data[200] ^ 1]) + data[201:]):
+        assert refusal(lambda: restore(damaged)).reason == "MALFORMED_BACKUP"
+    dry = restore(data, dry_run=True)
+    assert dry.sessions == done.sessions and dry.index == 0, dry
+    restored = restore(data)
     assert restored.sessions == done.sessions and restored.statements == done.statements, restored
-    after = {s.session_id for s in fresh.call("ListSessions").sessions}
-    assert after == set(before), (before, after)
-    assert [s.job_id for s in fresh.call("ListStatements", limit=1000, show=False).statements] == jobs
-    assert sorted(p.record.name for p in fresh.call("ListPools").pools) == pools_before
-    try:
-        restore(data, other_cluster=True)
-        raise AssertionError("restored twice")
-    except Refused as refused:
-        assert (refused.code, refused.reason) == ("FAILED_PRECONDITION", "NOT_FRESH"), str(refused)
+    assert len(fresh.call("ListSessions").sessions) == done.sessions
+    refused = refusal(lambda: restore(data))
+    assert (refused.code, refused.reason) == ("FAILED_PRECONDITION", "NOT_FRESH"), refused
 
 
 def settings(nodes):
@@ -433,18 +330,18 @@ def settings(nodes):
     change = {"name": "results.max-rows", "value": "1234"}
     changed = nodes[1].call("ChangeSettings", changes=[change])
     assert changed.changed and value(changed) == "1234", changed
-    until("the change to be seen", lambda: value(nodes[2].call("ListSettings", show=False)) == "1234")
+    wait_until("the change to be seen", lambda: value(nodes[2].call("ListSettings")) == "1234")
     back = nodes[0].call("ChangeSettings", changes=[{"name": "results.max-rows"}])
     assert back.changed and value(back) == usual, back
     wrong = {"name": "results.max-rows", "value": "many"}
-    refused = nodes[2].refused("INVALID_ARGUMENT", "INVALID_REQUEST", "ChangeSettings", changes=[wrong])
-    assert refused.fields == ["results.max-rows"], refused.fields
+    nodes[2].invalid("results.max-rows", "ChangeSettings", changes=[wrong])
 
 
 def main(rest_url, fourth, fourth_grpc, fresh_grpc, *node_grpcs):
     rest = Rest(rest_url)
     nodes = [Client(address) for address in node_grpcs]
-    health_and_reflection(nodes[0])
+    assert nodes[0].services >= {SERVICE, "grpc.health.v1.Health"}
+    until_health(nodes[0], "SERVING", SERVICE)
     other = sessions_and_statements(nodes[0], rest)
     moves(nodes[1], other)
     pools(nodes[2], rest)
@@ -458,11 +355,10 @@ def main(rest_url, fourth, fourth_grpc, fresh_grpc, *node_grpcs):
     new = members(nodes, int(fourth), fourth_grpc)
     closed = nodes[1].call("CloseSession", session_id="cem")
     assert name_of(closed.session, "state") in ("SESSION_STATE_CLOSING", "SESSION_STATE_CLOSED"), closed
-    until("the session to be closed", lambda: name_of(nodes[1].call("GetSession", show=False, session_id="cem").session, "state") == "SESSION_STATE_CLOSED")
+    wait_until("the session to be closed", lambda: name_of(nodes[1].call("GetSession", session_id="cem").session, "state") == "SESSION_STATE_CLOSED")
     backup(new, Client(fresh_grpc))
     missed = {method.name for method in new.service.methods} - CALLED
     assert not missed, f"not called: {sorted(missed)}"
-    print(f"all {len(CALLED)} calls of {SERVICE} were made")
 
 
 if __name__ == "__main__":

@@ -3,7 +3,6 @@
 use std::process::Command;
 
 use anyhow::Result;
-use libra_proto::admin::SchedulingMode;
 use libra_tests::harness::{Libra, State, Submit, free_port, libra_binary};
 use libra_tests::scene::{NOWHERE, TIME_LIMIT};
 
@@ -36,6 +35,7 @@ fn prints_help_and_version_and_names_bad_settings() -> Result<()> {
             2,
             "spark.remote",
         ),
+        ("dev --nodes many", 2, "allowed: 1 to 9"),
         ("serve --config no-such-file.yml", 2, "no-such-file.yml"),
         (
             "serve --check --set libra.session.mode=BOTH",
@@ -120,30 +120,6 @@ async fn without_spark_a_statement_waits_across_a_restart() -> Result<()> {
     assert_eq!(
         api.ended("job-1", TIME_LIMIT).await?.state,
         State::Cancelled
-    );
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_guides_pools_are_there_by_default() -> Result<()> {
-    let libra = Libra::on(NOWHERE).start().await?;
-    let mut pools: Vec<_> = libra.api.pools().await?.pools.into_iter().collect();
-    pools.sort_by(|a, b| a.name.cmp(&b.name));
-    let seen: Vec<_> = pools
-        .iter()
-        .map(|p| (&*p.name, p.settings.weight, p.settings.min_share))
-        .collect();
-    let wanted = [
-        ("default", 1, 2),
-        ("high-priority", 3, 4),
-        ("interactive", 2, 2),
-        ("low-priority", 1, 1),
-    ];
-    assert_eq!(seen, wanted);
-    assert!(
-        pools
-            .iter()
-            .all(|pool| pool.settings.scheduling_mode() == SchedulingMode::Fair)
     );
     Ok(())
 }

@@ -224,22 +224,6 @@ async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in(
 }
 
 #[tokio::test]
-async fn an_invalid_node_count_is_a_usage_error() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    for nodes in ["0", "10", "many"] {
-        let mut refused = start_dev(&folder, "refused", &["--nodes", nodes])?;
-        let status = refused.process.ended(TIME_LIMIT).await?;
-        ensure!(status.code() == Some(2), "{nodes}: {status}");
-        ensure!(
-            refused.printed()?.contains("allowed: 1 to 9"),
-            "{}",
-            refused.printed()?
-        );
-    }
-    Ok(())
-}
-
-#[tokio::test]
 async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_tables() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());

@@ -4,52 +4,30 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
 use libra_proto::admin::{
-    BackupRequest, BackupResponse, ListPoolsRequest, ListSessionsRequest, ListStatementsRequest,
-    RestoreRequest, RestoreStart, SetPoolRequest, Statement, StatementState, backup_response,
-    restore_request,
+    ListPoolsRequest, ListSessionsRequest, ListStatementsRequest, Statement, StatementState,
 };
-use libra_proto::backup::BackupReader;
 use libra_tests::harness::{Cluster, until};
 use libra_tests::load::RetryingClients;
+use tempfile::{NamedTempFile, TempPath};
 
 use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
+use crate::support::Admin;
 
 const CLIENTS: usize = 4;
 
-pub(super) async fn backup(cluster: &Cluster, via: u64) -> Result<Vec<u8>> {
-    let asked = BackupRequest::default();
-    let mut parts = cluster.admin(via).await?.backup(asked).await?.into_inner();
-    let (mut file, mut whole) = (Vec::new(), None);
-    while let Some(BackupResponse { part }) = parts.message().await? {
-        match part.context("an empty message")? {
-            backup_response::Part::Info(info) => println!("{info:?}"),
-            backup_response::Part::Data(data) => file.extend_from_slice(&data),
-            backup_response::Part::Done(done) => whole = Some(done),
-        }
-    }
-    let whole = whole.context("the stream ended before its end")?;
-    println!("{whole:?}");
-    ensure!(whole.bytes == file.len() as u64);
-    let mut reader = BackupReader::default();
-    reader.check(&file)?;
-    ensure!(reader.finish()?.trailer.records == whole.records);
+/// Makes a backup with `libra admin`.
+pub(super) async fn backup(cluster: &Cluster, via: u64) -> Result<TempPath> {
+    let file = NamedTempFile::new()?.into_temp_path();
+    Admin::of(cluster.node(via)?)
+        .script(&format!("$ backup {} --force", file.display()))
+        .await?;
     Ok(file)
 }
 
-pub(super) async fn restore(cluster: &Cluster, via: u64, file: &[u8]) -> Result<()> {
-    let start = restore_request::Part::Start(RestoreStart::default());
-    let data = file
-        .chunks(100_000)
-        .map(|chunk| restore_request::Part::Data(chunk.to_vec().into()));
-    let messages: Vec<RestoreRequest> = [start]
-        .into_iter()
-        .chain(data)
-        .map(|part| RestoreRequest { part: Some(part) })
-        .collect();
-    let messages = tokio_stream::iter(messages);
-    let restored = cluster.admin(via).await?.restore(messages).await?;
-    println!("{:?}", restored.into_inner());
-    Ok(())
+pub(super) async fn restore(cluster: &Cluster, via: u64, file: &TempPath) -> Result<()> {
+    Admin::of(cluster.node(via)?)
+        .script(&format!("$ restore {} --yes", file.display()))
+        .await
 }
 
 /// All statements, by id.
@@ -95,11 +73,9 @@ async fn a_backup_under_load_is_restored_into_a_new_cluster() -> Result<()> {
     let kept = old.api(1)?.run("kept", &sql("rows=30"), TIME_LIMIT).await?;
     assert_succeeded(&kept);
     let hanging = old.api(2)?.submit("kept", &sql("hang")).await?;
-    let nightly = SetPoolRequest {
-        name: "nightly".to_owned(),
-        settings: [("weight".to_owned(), "7".to_owned())].into(),
-    };
-    old.admin(3).await?.set_pool(nightly).await?;
+    Admin::of(old.node(3)?)
+        .script("$ pools set nightly --weight 7")
+        .await?;
     let load = RetryingClients::begin(&old.apis(), CLIENTS, true);
     until("some load", TIME_LIMIT, || async {
         Ok(load.so_far().succeeded > 5 * CLIENTS)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use libra_proto::admin::{AddNodeRequest, DrainNodeRequest, UndrainNodeRequest};
+use libra_proto::admin::{DrainNodeRequest, UndrainNodeRequest};
 use libra_tests::harness::{Cluster, until, until_some};
 use libra_tests::load::RetryingClients;
 
@@ -34,7 +34,6 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
     .await?;
 
     check_drain(&cluster, cluster.leader().await?).await?;
-    check_bad_addresses(&cluster).await?;
     let fourth = cluster.prepare_new_node().await?;
     cluster.spawn(fourth)?;
     cluster.add(2, fourth).await?;
@@ -114,21 +113,4 @@ async fn check_drain(cluster: &Cluster, node_id: u64) -> Result<()> {
         Ok(api.ready().await)
     })
     .await
-}
-
-/// Checks that no node is added with a malformed address, or with that of another node.
-async fn check_bad_addresses(cluster: &Cluster) -> Result<()> {
-    let taken = format!("127.0.0.1:{}", cluster.node(2)?.grpc());
-    for (address, code) in [
-        ("nowhere".to_owned(), tonic::Code::InvalidArgument),
-        (taken, tonic::Code::FailedPrecondition),
-    ] {
-        let request = AddNodeRequest {
-            node_id: 9,
-            address,
-        };
-        let refused = cluster.admin(1).await?.add_node(request).await.err();
-        assert_eq!(refused.map(|status| status.code()), Some(code));
-    }
-    Ok(())
 }

@@ -2,10 +2,6 @@
 //! when one node is dead.
 //!
 //! **Invariant:** the stub's ledger counts what ran. No test looks inside Libra.
-#![expect(
-    clippy::print_stdout,
-    reason = "shown by the test runner when a test fails, or when it is asked for"
-)]
 
 mod anywhere;
 mod backups;

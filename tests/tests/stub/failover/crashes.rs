@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Profile, Signal, until};
+use libra_tests::harness::{Libra, Profile, Signal, until};
 
 use super::{
     Role, TIME_LIMIT, nothing_ran_twice, session_and_victim, sql, stub, three_nodes, until_running,
@@ -72,14 +72,24 @@ async fn a_crashed_leader_is_replaced_at_once() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_report_without_the_secret_is_refused() -> Result<()> {
+async fn forged_crash_reports_are_refused_and_a_double_sigterm_counts_once() -> Result<()> {
     let stub = stub().await?;
-    let cluster = three_nodes(&stub).isolated(30).start().await?;
+    let mut cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, living) = session_and_victim(&cluster, Role::Both).await?;
     let before = cluster.any()?.session(&session).await?;
     cluster.forge_crash_reports().await?;
     ensure!(cluster.leader().await? == living);
     ensure!(cluster.any()?.session(&session).await?.epoch == before.epoch);
+
+    // Terminals and service managers signal both the watchdog and the coordinator.
+    cluster.node(1)?.signal(Signal::TERM)?;
+    let status = cluster.terminate(1).await?;
+    ensure!(status.success(), "{status}");
+    check_orderly_stop(cluster.node(1)?)
+}
+
+fn check_orderly_stop(node: &Libra) -> Result<()> {
+    ensure!(node.log()?.lines().any(|line| line.ends_with(" stopped")));
     Ok(())
 }
 
@@ -93,29 +103,9 @@ async fn a_coordinator_without_its_watchdog_hands_over_and_ends() -> Result<()> 
     cluster.node(victim)?.signal_guard(Signal::KILL)?;
     let is_gone = || async { Ok(!std::path::Path::new(&format!("/proc/{coordinator}")).exists()) };
     until("the coordinator to end", TIME_LIMIT, is_gone).await?;
-    let log = cluster.node(victim)?.log()?;
-    ensure!(
-        log.lines().any(|line| line.ends_with(" stopped")),
-        "not in order"
-    );
+    check_orderly_stop(cluster.node(victim)?)?;
     cluster.kill9(victim)?;
     let owner = cluster.any()?.session(&session).await?.owner;
     ensure!(owner.node_id != victim, "{owner:?}");
-    Ok(())
-}
-
-/// Terminals and service managers signal both processes.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signal_to_watchdog_and_coordinator_counts_once() -> Result<()> {
-    let stub = stub().await?;
-    let mut cluster = three_nodes(&stub).start().await?;
-    cluster.node(1)?.signal(Signal::TERM)?;
-    let status = cluster.terminate(1).await?;
-    ensure!(status.success(), "{status}");
-    let log = cluster.node(1)?.log()?;
-    ensure!(
-        log.lines().any(|line| line.ends_with(" stopped")),
-        "not in order"
-    );
     Ok(())
 }

@@ -85,25 +85,22 @@ async fn a_result_that_its_owner_cannot_store_is_stored_where_there_is_room() ->
     nothing_ran_twice(&stub).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_that_no_other_node_can_store_costs_nothing_but_the_copy() -> Result<()> {
-    let stub = stub().await?;
-    let cluster = three_nodes(&stub).isolated(30).start().await?;
-    let (session, _) = session_and_victim(&cluster, Role::Owner).await?;
+/// A copy that other nodes cannot store does not move the session.
+async fn check_full_replicas(cluster: &Cluster, session: &str) -> Result<()> {
+    let before = cluster.any()?.session(session).await?;
+    let others = cluster.others(before.owner.node_id);
     for full in 1..=2 {
-        let before = cluster.any()?.session(&session).await?;
-        let others = cluster.others(before.owner.node_id);
-        refuse_next_result(&cluster, &others[..full]).await?;
-        let ended = run(&cluster, &session).await?;
-        until_succeeded(&cluster, &cluster.ids(), &ended.job_id).await?;
-        let after = cluster.any()?.session(&session).await?;
-        ensure!(after.epoch == before.epoch, "it moved for nothing");
+        refuse_next_result(cluster, &others[..full]).await?;
+        let ended = run(cluster, session).await?;
+        until_succeeded(cluster, &cluster.ids(), &ended.job_id).await?;
     }
-    nothing_ran_twice(&stub).await
+    let after = cluster.any()?.session(session).await?;
+    ensure!(after.epoch == before.epoch, "it moved for nothing");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn where_no_node_can_store_a_result_it_is_lost_and_no_more_than_that() -> Result<()> {
+async fn a_result_is_lost_only_if_no_node_can_store_it() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, _) = session_and_victim(&cluster, Role::Owner).await?;
@@ -123,7 +120,6 @@ async fn where_no_node_can_store_a_result_it_is_lost_and_no_more_than_that() -> 
         "each node has its turn, once"
     );
     // The session still works.
-    let next = run(&cluster, &session).await?;
-    until_succeeded(&cluster, &cluster.ids(), &next.job_id).await?;
+    check_full_replicas(&cluster, &session).await?;
     nothing_ran_twice(&stub).await
 }
