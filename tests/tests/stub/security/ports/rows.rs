@@ -37,8 +37,8 @@ const OWN_OPERATION: Right = "??+?00+0?";
 const OTHER_SECRET: Right = "?????????";
 
 pub(super) fn all(world: &World) -> Vec<Row> {
-    let mut rows = rest(&world.job);
-    rows.extend(console(&world.job));
+    let mut rows = rest(world);
+    rows.extend(console(world));
     rows.extend(livy(world));
     rows.extend(admin(&world.job));
     rows.extend(connect());
@@ -47,200 +47,205 @@ pub(super) fn all(world: &World) -> Vec<Row> {
     rows
 }
 
-/// Rows for HTTP, from the operation, an example of its path, a body and the expected results. An empty path is
-/// the path of the operation, with the ids of Alice's session, statement and batch.
-fn over_http(rows: Vec<(&str, &str, &str, Right)>, job: &str) -> Vec<Row> {
-    let row = |(operation, path, body, right): (&str, &str, &str, Right)| {
-        let method = operation.split(' ').next().unwrap_or_default();
-        let path = if path.is_empty() {
-            operation
-                .replace("{jobId}", job)
-                .replace("{sessionId}", "alice@alice")
-                .replace("{batchId}", "batch-1")
-        } else {
-            format!("{method} {path}")
-        };
+/// Rows for HTTP, from a request, its body and the expected results. A path parameter is written as `{name=value}`.
+/// Without a value, it is the id of Alice's session, statement or batch.
+fn over_http(rows: Vec<(&str, &str, Right)>, world: &World) -> Vec<Row> {
+    let row = |(line, body, right): (&str, &str, Right)| {
+        let (route, query) = line.split_at(line.find('?').unwrap_or(line.len()));
+        let (names, values): (Vec<_>, Vec<_>) = route
+            .split('/')
+            .map(|segment| match segment.split_once('=') {
+                Some((name, value)) => (
+                    format!("{name}}}"),
+                    value.strip_suffix('}').unwrap_or(value),
+                ),
+                None => (segment.to_owned(), segment),
+            })
+            .unzip();
+        let request = values
+            .join("/")
+            .replace("{jobId}", &world.job)
+            .replace("{sessionId}", "alice@alice")
+            .replace("{batchId}", "batch-1")
+            .replace("{session}", &world.livy_session.to_string())
+            .replace("{statement}", &world.livy_statement.to_string());
         Row {
-            operation: operation.to_owned(),
+            operation: names.join("/"),
             right,
-            request: Request::Rest(path, body.to_owned()),
+            request: Request::Rest(request + query, body.to_owned()),
         }
     };
     rows.into_iter().map(row).collect()
 }
 
 #[rustfmt::skip]
-fn rest(job: &str) -> Vec<Row> {
+fn rest(world: &World) -> Vec<Row> {
     let submit = r#"{"code": "SELECT 1"}"#;
     let pool = r#"{"weight": 1, "minShare": 0, "schedulingMode": "FAIR"}"#;
     let rights = r#"{"right": "SELECT", "object": "a.b", "to": "user:x"}"#;
     let settings = r#"{"session.max-sessions": 99}"#;
     over_http(vec![
-        ("GET /actuator", "", "", OPEN),
-        ("GET /actuator/health", "", "", OPEN),
-        ("GET /actuator/health/liveness", "", "", OPEN),
-        ("GET /actuator/health/readiness", "", "", OPEN),
-        ("GET /actuator/metrics", "", "", OBSERVE),
-        ("GET /actuator/metrics/{name}", "/actuator/metrics/libra.sessions.active", "", OBSERVE),
-        ("GET /actuator/prometheus", "", "", OBSERVE),
-        ("GET /api-docs", "", "", OPEN),
-        ("GET /swagger-ui", "", "", OPEN),
-        ("GET /swagger-ui/", "", "", OPEN),
-        ("GET /swagger-ui/{file}", "/swagger-ui/swagger-ui.css", "", OPEN),
+        ("GET /actuator", "", OPEN),
+        ("GET /actuator/health", "", OPEN),
+        ("GET /actuator/health/liveness", "", OPEN),
+        ("GET /actuator/health/readiness", "", OPEN),
+        ("GET /actuator/metrics", "", OBSERVE),
+        ("GET /actuator/metrics/{name=libra.sessions.active}", "", OBSERVE),
+        ("GET /actuator/prometheus", "", OBSERVE),
+        ("GET /api-docs", "", OPEN),
+        ("GET /swagger-ui", "", OPEN),
+        ("GET /swagger-ui/", "", OPEN),
+        ("GET /swagger-ui/{file=swagger-ui.css}", "", OPEN),
         ("POST /spark/servers/{id}", "/spark/servers/none",
             r#"{"driver": "a", "phase": "starting"}"#, OPEN),
-        ("POST /spark/batches/{id}", "/spark/batches/batch-1", r#"{"driver": "a", "phase": "starting"}"#, OPEN),
-        ("POST /spark/batches/{id}/locks", "/spark/batches/batch-1/locks", r#"{"process": "a", "sequence": 1, "locks": [], "knownVersion": 0}"#, "000000000"),
-        ("PUT /spark/batches/{id}/log", "/spark/batches/batch-1/log?offset=0", "", "000000000"),
-        ("GET /spark/batches/{id}/files/{name}", "/spark/batches/batch-1/files/a.py", "", "000000000"),
+        ("POST /spark/batches/{id=batch-1}", r#"{"driver": "a", "phase": "starting"}"#, OPEN),
+        ("POST /spark/batches/{id=batch-1}/locks", r#"{"process": "a", "sequence": 1, "locks": [], "knownVersion": 0}"#, "000000000"),
+        ("PUT /spark/batches/{id=batch-1}/log?offset=0", "", "000000000"),
+        ("GET /spark/batches/{id=batch-1}/files/{name=a.py}", "", "000000000"),
         // Only nodes that launch Spark servers have this file.
-        ("GET /spark/libra-spark.jar", "", "", "000000000"),
+        ("GET /spark/libra-spark.jar", "", "000000000"),
 
         // Refusals of a tool are answers: `coordinator/tests/rest/mcp.rs` has them.
-        ("POST /mcp", "", r#"{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}"#, KNOWN),
-        ("GET /mcp", "", "", "??+?++++?"),
+        ("POST /mcp", r#"{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}"#, KNOWN),
+        ("GET /mcp", "", "??+?++++?"),
         // Only nodes with an issuer have this document.
-        ("GET /.well-known/oauth-protected-resource/mcp", "", "", "000000000"),
+        ("GET /.well-known/oauth-protected-resource/mcp", "", "000000000"),
 
-        ("GET /api/v1/me", "", "", KNOWN),
-        ("GET /api/v1/cluster", "", "", KNOWN),
-        ("GET /api/v1/pools", "", "", KNOWN),
-        ("PUT /api/v1/pools/{name}", "/api/v1/pools/p", pool, ADMINISTER),
-        ("PATCH /api/v1/pools/{name}", "/api/v1/pools/p", r#"{"weight": 2}"#, ADMINISTER),
-        ("DELETE /api/v1/pools/{name}", "/api/v1/pools/p", "", ADMINISTER),
-        ("GET /api/v1/server-groups", "", "", OBSERVE),
-        ("GET /api/v1/server-groups/{name}", "/api/v1/server-groups/default", "", OBSERVE),
-        ("PUT /api/v1/server-groups/{name}", "/api/v1/server-groups/bi", "{}", ADMINISTER),
-        ("POST /api/v1/server-groups/{name}/replace", "/api/v1/server-groups/default/replace", "", ADMINISTER),
-        ("DELETE /api/v1/server-groups/{name}", "/api/v1/server-groups/default", "", ADMINISTER),
-        ("GET /api/v1/users", "", "", OBSERVE),
-        ("GET /api/v1/users/{user}", "/api/v1/users/alice", "", SEE_ALICE),
-        ("POST /api/v1/users/{user}/disable", "/api/v1/users/x/disable?force=true", "", ADMINISTER),
-        ("POST /api/v1/users/{user}/enable", "/api/v1/users/x/enable", "", ADMINISTER),
-        ("POST /api/v1/users/{user}/hand-over", "/api/v1/users/x/hand-over", r#"{"to": "bob"}"#, ADMINISTER),
-        ("PUT /api/v1/groups/{group}/members/{user}", "/api/v1/groups/g/members/alice", "", ADMINISTER),
-        ("GET /api/v1/groups", "", "", OBSERVE),
-        ("GET /api/v1/groups/{group}", "/api/v1/groups/g", "", OBSERVE),
-        ("DELETE /api/v1/groups/{group}/members/{user}", "/api/v1/groups/g/members/alice", "", ADMINISTER),
-        ("GET /api/v1/rights", "", "", KNOWN),
-        ("GET /api/v1/rights/reasons", "/api/v1/rights/reasons?user=x", "", OBSERVE),
-        ("POST /api/v1/rights", "", rights, ADMINISTER),
-        ("DELETE /api/v1/rights", "", rights, ADMINISTER),
-        ("GET /api/v1/settings", "", "", OBSERVE),
-        ("PATCH /api/v1/settings", "", settings, ADMINISTER),
-        ("GET /api/v1/usage", "", "", KNOWN),
+        ("GET /api/v1/me", "", KNOWN),
+        ("GET /api/v1/cluster", "", KNOWN),
+        ("GET /api/v1/pools", "", KNOWN),
+        ("PUT /api/v1/pools/{name=p}", pool, ADMINISTER),
+        ("PATCH /api/v1/pools/{name=p}", r#"{"weight": 2}"#, ADMINISTER),
+        ("DELETE /api/v1/pools/{name=p}", "", ADMINISTER),
+        ("GET /api/v1/server-groups", "", OBSERVE),
+        ("GET /api/v1/server-groups/{name=default}", "", OBSERVE),
+        ("PUT /api/v1/server-groups/{name=bi}", "{}", ADMINISTER),
+        ("POST /api/v1/server-groups/{name=default}/replace", "", ADMINISTER),
+        ("DELETE /api/v1/server-groups/{name=default}", "", ADMINISTER),
+        ("GET /api/v1/users", "", OBSERVE),
+        ("GET /api/v1/users/{user=alice}", "", SEE_ALICE),
+        ("POST /api/v1/users/{user=x}/disable?force=true", "", ADMINISTER),
+        ("POST /api/v1/users/{user=x}/enable", "", ADMINISTER),
+        ("POST /api/v1/users/{user=x}/hand-over", r#"{"to": "bob"}"#, ADMINISTER),
+        ("PUT /api/v1/groups/{group=g}/members/{user=alice}", "", ADMINISTER),
+        ("GET /api/v1/groups", "", OBSERVE),
+        ("GET /api/v1/groups/{group=g}", "", OBSERVE),
+        ("DELETE /api/v1/groups/{group=g}/members/{user=alice}", "", ADMINISTER),
+        ("GET /api/v1/rights", "", KNOWN),
+        ("GET /api/v1/rights/reasons?user=x", "", OBSERVE),
+        ("POST /api/v1/rights", rights, ADMINISTER),
+        ("DELETE /api/v1/rights", rights, ADMINISTER),
+        ("GET /api/v1/settings", "", OBSERVE),
+        ("PATCH /api/v1/settings", settings, ADMINISTER),
+        ("GET /api/v1/usage", "", KNOWN),
 
-        ("GET /api/v1/batches", "", "", KNOWN),
-        ("POST /api/v1/batches", "", r#"{"file": "/a.py"}"#, RUN),
-        ("GET /api/v1/batches/{batchId}", "", "", SEE_STATEMENT),
-        ("GET /api/v1/batches/{batchId}/log", "", "", READ_RESULT),
-        ("POST /api/v1/batches/{batchId}/cancel", "", "", CANCEL),
-        ("PUT /api/v1/files/{name}", "/api/v1/files/a.py", "x", RUN),
+        ("GET /api/v1/batches", "", KNOWN),
+        ("POST /api/v1/batches", r#"{"file": "/a.py"}"#, RUN),
+        ("GET /api/v1/batches/{batchId}", "", SEE_STATEMENT),
+        ("GET /api/v1/batches/{batchId}/log", "", READ_RESULT),
+        ("POST /api/v1/batches/{batchId}/cancel", "", CANCEL),
+        ("PUT /api/v1/files/{name=a.py}", "x", RUN),
 
-        ("GET /api/v1/sessions", "", "", KNOWN),
-        ("POST /api/v1/sessions", "", r#"{"sessionId": "of-{caller}"}"#, RUN),
-        ("GET /api/v1/sessions/{sessionId}", "", "", SEE),
-        ("GET /api/v1/sessions/{sessionId}/server", "", "", SEE),
-        ("GET /api/v1/sessions/{sessionId}/statements", "", "", SEE),
-        ("POST /api/v1/sessions/{sessionId}/statements", "/api/v1/sessions/own-{caller}/statements", submit, RUN),
-        ("GET /api/v1/statements", "", "", KNOWN),
-        ("GET /api/v1/statements/{jobId}", "", "", SEE_STATEMENT),
-        ("GET /api/v1/statements/{jobId}/result", "", "", READ_RESULT),
-        ("GET /api/v1/statements/{jobId}/events", "", "", SEE_STATEMENT),
-        ("GET /api/v1/statements/{jobId}/profile", "", "", SEE_STATEMENT),
-        ("POST /api/v1/statements/{jobId}/cancel", "", "", CANCEL),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}", "", "", SEE_STATEMENT),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/result", "", "", READ_RESULT),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/events", "", "", SEE_STATEMENT),
-        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/profile", "", "", SEE_STATEMENT),
-        ("POST /api/v1/sessions/{sessionId}/statements/{jobId}/cancel", "", "", CANCEL),
-        ("DELETE /api/v1/sessions/{sessionId}", "/api/v1/sessions/of-alice@alice", "", CHANGE),
-    ], job)
+        ("GET /api/v1/sessions", "", KNOWN),
+        ("POST /api/v1/sessions", r#"{"sessionId": "of-{caller}"}"#, RUN),
+        ("GET /api/v1/sessions/{sessionId}", "", SEE),
+        ("GET /api/v1/sessions/{sessionId}/server", "", SEE),
+        ("GET /api/v1/sessions/{sessionId}/statements", "", SEE),
+        ("POST /api/v1/sessions/{sessionId=own-{caller}}/statements", submit, RUN),
+        ("GET /api/v1/statements", "", KNOWN),
+        ("GET /api/v1/statements/{jobId}", "", SEE_STATEMENT),
+        ("GET /api/v1/statements/{jobId}/result", "", READ_RESULT),
+        ("GET /api/v1/statements/{jobId}/events", "", SEE_STATEMENT),
+        ("GET /api/v1/statements/{jobId}/profile", "", SEE_STATEMENT),
+        ("POST /api/v1/statements/{jobId}/cancel", "", CANCEL),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}", "", SEE_STATEMENT),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/result", "", READ_RESULT),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/events", "", SEE_STATEMENT),
+        ("GET /api/v1/sessions/{sessionId}/statements/{jobId}/profile", "", SEE_STATEMENT),
+        ("POST /api/v1/sessions/{sessionId}/statements/{jobId}/cancel", "", CANCEL),
+        ("DELETE /api/v1/sessions/{sessionId=of-alice@alice}", "", CHANGE),
+    ], world)
 }
 
 #[rustfmt::skip]
-fn console(job: &str) -> Vec<Row> {
+fn console(world: &World) -> Vec<Row> {
     over_http(vec![
-        ("GET /", "", "", KNOWN),
-        ("GET /statements", "", "", KNOWN),
-        ("GET /statements/{jobId}", "", "", SEE_STATEMENT),
-        ("GET /statements/{jobId}/profile", "", "", SEE_STATEMENT),
-        ("POST /statements/{jobId}/cancel", "", "", CANCEL),
-        ("GET /statements/{jobId}/result.csv", "", "", READ_RESULT),
-        ("GET /statements/{jobId}/result.arrow", "", "", READ_RESULT),
-        ("GET /statements/{jobId}/result.xlsx", "", "", READ_RESULT),
-        ("GET /statements/{jobId}/result.json", "", "", READ_RESULT),
-        ("GET /sessions", "", "", KNOWN),
-        ("GET /sessions/{sessionId}", "", "", SEE),
-        ("POST /sessions/{sessionId}/close", "/sessions/of-alice@alice/close", "", CHANGE),
-        ("GET /batches", "", "", KNOWN),
-        ("GET /batches/{batchId}", "", "", SEE_STATEMENT),
-        ("POST /batches/{batchId}/cancel", "", "", CANCEL),
-        ("GET /sql", "", "", KNOWN),
-        ("POST /sql/split", "", "SELECT 1", KNOWN),
-        ("GET /sql/names", "/sql/names?session=alice", "", RUN),
-        ("GET /pools", "", "", KNOWN),
-        ("POST /pools/{name}", "/pools/p", "weight=1&minShare=0&schedulingMode=FAIR&maxRunning=", ADMINISTER),
-        ("POST /pools", "", "name=q-{caller}&weight=1&minShare=0&schedulingMode=FAIR&maxRunning=", ADMINISTER),
-        ("POST /pools/{name}/remove", "/pools/q-admin/remove", "", ADMINISTER),
-        ("GET /usage", "", "", KNOWN),
-        ("GET /usage.csv", "", "", KNOWN),
-        ("GET /servers", "", "", OBSERVE),
-        ("GET /spark", "", "", OBSERVE),
-        ("POST /locks/release", "", "owner=sc://nowhere:1", ADMINISTER),
-        ("GET /settings", "", "", OBSERVE),
-        ("POST /settings", "", "session.max-sessions=98", ADMINISTER),
-        ("GET /rights", "", "", KNOWN),
-        ("POST /rights", "", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
-        ("POST /rights/revoke", "", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
-        ("GET /rights/reasons", "/rights/reasons?user=x", "", OBSERVE),
-        ("GET /table", "/table?name=a.b", "", KNOWN),
-        ("GET /users", "", "", OBSERVE),
-        ("GET /users/{user}", "/users/alice", "", SEE_ALICE),
-        ("POST /users/{user}", "/users/alice", "change=join&group=g", ADMINISTER),
-        ("GET /groups", "", "", OBSERVE),
-        ("POST /groups", "", "group=g&users=alice&leaves=true", ADMINISTER),
-        ("GET /tokens", "", "", ADMINISTER),
-        ("POST /tokens", "", "user=dora&groups=&role=&days=1", ADMINISTER),
-        ("POST /tokens/{id}/revoke", "/tokens/0123456789ab/revoke", "", "????---0?"),
-        ("GET /console/live", "", "", KNOWN),
-        ("GET /console/ready", "", "", OPEN),
-        ("GET /console/{file}", "/console/script-0.js", "", OPEN),
-        ("GET /login", "", "", OPEN),
-        ("POST /login", "", "", OPEN),
-        ("POST /login/provider", "", "", OPEN),
-        ("GET /login/back", "", "", OTHER_SECRET),
-        ("POST /logout", "", "", OPEN),
-    ], job)
+        ("GET /", "", KNOWN),
+        ("GET /statements", "", KNOWN),
+        ("GET /statements/{jobId}", "", SEE_STATEMENT),
+        ("GET /statements/{jobId}/profile", "", SEE_STATEMENT),
+        ("POST /statements/{jobId}/cancel", "", CANCEL),
+        ("GET /statements/{jobId}/result.csv", "", READ_RESULT),
+        ("GET /statements/{jobId}/result.arrow", "", READ_RESULT),
+        ("GET /statements/{jobId}/result.xlsx", "", READ_RESULT),
+        ("GET /statements/{jobId}/result.json", "", READ_RESULT),
+        ("GET /sessions", "", KNOWN),
+        ("GET /sessions/{sessionId}", "", SEE),
+        ("POST /sessions/{sessionId=of-alice@alice}/close", "", CHANGE),
+        ("GET /batches", "", KNOWN),
+        ("GET /batches/{batchId}", "", SEE_STATEMENT),
+        ("POST /batches/{batchId}/cancel", "", CANCEL),
+        ("GET /sql", "", KNOWN),
+        ("POST /sql/split", "SELECT 1", KNOWN),
+        ("GET /sql/names?session=alice", "", RUN),
+        ("GET /pools", "", KNOWN),
+        ("POST /pools/{name=p}", "weight=1&minShare=0&schedulingMode=FAIR&maxRunning=", ADMINISTER),
+        ("POST /pools", "name=q-{caller}&weight=1&minShare=0&schedulingMode=FAIR&maxRunning=", ADMINISTER),
+        ("POST /pools/{name=q-admin}/remove", "", ADMINISTER),
+        ("GET /usage", "", KNOWN),
+        ("GET /usage.csv", "", KNOWN),
+        ("GET /servers", "", OBSERVE),
+        ("GET /spark", "", OBSERVE),
+        ("POST /locks/release", "owner=sc://nowhere:1", ADMINISTER),
+        ("GET /settings", "", OBSERVE),
+        ("POST /settings", "session.max-sessions=98", ADMINISTER),
+        ("GET /rights", "", KNOWN),
+        ("POST /rights", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
+        ("POST /rights/revoke", "right=SELECT&object=a.b&to=everyone", ADMINISTER),
+        ("GET /rights/reasons?user=x", "", OBSERVE),
+        ("GET /table?name=a.b", "", KNOWN),
+        ("GET /users", "", OBSERVE),
+        ("GET /users/{user=alice}", "", SEE_ALICE),
+        ("POST /users/{user=alice}", "change=join&group=g", ADMINISTER),
+        ("GET /groups", "", OBSERVE),
+        ("POST /groups", "group=g&users=alice&leaves=true", ADMINISTER),
+        ("GET /tokens", "", ADMINISTER),
+        ("POST /tokens", "user=dora&groups=&role=&days=1", ADMINISTER),
+        ("POST /tokens/{id=0123456789ab}/revoke", "", "????---0?"),
+        ("GET /console/live", "", KNOWN),
+        ("GET /console/ready", "", OPEN),
+        ("GET /console/{file=script-0.js}", "", OPEN),
+        ("GET /login", "", OPEN),
+        ("POST /login", "", OPEN),
+        ("POST /login/provider", "", OPEN),
+        ("GET /login/back", "", OTHER_SECRET),
+        ("POST /logout", "", OPEN),
+    ], world)
 }
 
 /// Livy's API. Its sessions and statements are Alice's, too.
 #[rustfmt::skip]
 fn livy(world: &World) -> Vec<Row> {
-    let session = format!("livy:/sessions/{}", world.livy_session);
-    let statement = format!("{session}/statements/{}", world.livy_statement);
-    let (state, cancel) = (format!("{session}/state"), format!("{statement}/cancel"));
-    let (statements, log) = (format!("{session}/statements"), format!("{session}/log"));
     over_http(vec![
-        ("GET livy:/version", "", "", KNOWN),
-        ("GET livy:/batches", "", "", KNOWN),
-        ("GET livy:/sessions", "", "", KNOWN),
-        ("GET livy:/sessions/{session}/log", &*log, "", SEE),
-        ("GET livy:/sessions/{session}/statements", &*statements, "", CHANGE),
-        ("POST livy:/batches", "", r#"{"file": "local:/job.py"}"#, RUN),
-        ("GET livy:/batches/{batch}", "livy:/batches/99", "", "????0000?"),
-        ("GET livy:/batches/{batch}/state", "livy:/batches/99/state", "", "????0000?"),
-        ("GET livy:/batches/{batch}/log", "livy:/batches/99/log", "", "????0000?"),
-        ("DELETE livy:/batches/{batch}", "livy:/batches/99", "", "????0000?"),
-        ("POST livy:/sessions", "", r#"{"kind": "sql"}"#, RUN),
-        ("GET livy:/sessions/{session}", &*session, "", SEE),
-        ("GET livy:/sessions/{session}/state", &*state, "", SEE),
-        ("POST livy:/sessions/{session}/statements", &*statements, r#"{"code": "SELECT 1"}"#, CHANGE),
-        ("GET livy:/sessions/{session}/statements/{statement}", &*statement, "", READ_RESULT),
-        ("POST livy:/sessions/{session}/statements/{statement}/cancel", &*cancel, "", CANCEL),
+        ("GET livy:/version", "", KNOWN),
+        ("GET livy:/batches", "", KNOWN),
+        ("GET livy:/sessions", "", KNOWN),
+        ("GET livy:/sessions/{session}/log", "", SEE),
+        ("GET livy:/sessions/{session}/statements", "", CHANGE),
+        ("POST livy:/batches", r#"{"file": "local:/job.py"}"#, RUN),
+        ("GET livy:/batches/{batch=99}", "", "????0000?"),
+        ("GET livy:/batches/{batch=99}/state", "", "????0000?"),
+        ("GET livy:/batches/{batch=99}/log", "", "????0000?"),
+        ("DELETE livy:/batches/{batch=99}", "", "????0000?"),
+        ("POST livy:/sessions", r#"{"kind": "sql"}"#, RUN),
+        ("GET livy:/sessions/{session}", "", SEE),
+        ("GET livy:/sessions/{session}/state", "", SEE),
+        ("POST livy:/sessions/{session}/statements", r#"{"code": "SELECT 1"}"#, CHANGE),
+        ("GET livy:/sessions/{session}/statements/{statement}", "", READ_RESULT),
+        ("POST livy:/sessions/{session}/statements/{statement}/cancel", "", CANCEL),
         // After Alice, there is nothing left for the administrator.
-        ("DELETE livy:/sessions/{session}", &*session, "", "????-0+0?"),
-    ], "")
+        ("DELETE livy:/sessions/{session}", "", "????-0+0?"),
+    ], world)
 }
 
 /// The operators' API. Where an administrator would change something, the request names an object that does not exist.
