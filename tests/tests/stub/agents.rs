@@ -35,13 +35,11 @@ async fn a_write_that_spark_never_got_simply_runs_again() -> Result<()> {
     const INSERT: &str = "/* stub: writes=1 */ INSERT INTO t VALUES (1)";
     let (spark, libra) = one_node(&[("libra.mcp", "write")]).await?;
     execute(&libra, "/* stub: writes=0 */ CREATE TABLE t (id INT)").await?;
-    spark.faults().add(Fault {
-        method: Method::ExecutePlan,
-        delay_ms: 0,
-        lose: Lose::Refused(Code::Unauthenticated as i32),
-        cut_after: None,
-        times: u32::MAX,
-    });
+    spark.faults().add(Fault::losing(
+        Method::ExecutePlan,
+        Lose::Refused(Code::Unauthenticated as i32),
+        u32::MAX,
+    ));
     let failed = execute(&libra, INSERT).await?;
     assert!(
         failed.contains("LIBRA_SPARK_UNREACHABLE") && failed.contains("written: no"),

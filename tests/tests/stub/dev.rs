@@ -15,6 +15,8 @@ use libra_tests::harness::{
 use libra_tests::scene::{TIME_LIMIT, stub};
 use tempfile::TempDir;
 
+use crate::support::run_ok;
+
 const CACHE_VARIABLE: &str = "LIBRA_CACHE_DIR";
 const NODES: u16 = 3;
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -153,10 +155,7 @@ async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result
             "{printed}"
         );
         dev1.until_printed(&format!("\n[{id}] ")).await?;
-        let ended = api
-            .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
-            .await?;
-        ensure!(ended.state == State::Succeeded, "{ended:?}");
+        run_ok(&api, "default", &Submit::sql("SELECT 1")).await?;
     }
     // `libra dev` reports a dead node, and does not restart it.
     ensure!(

@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join;
-use libra_tests::harness::{Api, GroupProcess, Libra, Statement, free_port, until};
+use libra_tests::harness::{Api, GroupProcess, Libra, Statement, free_port};
 use libra_tests::scene::{TIME_LIMIT, sql, stub};
 use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::support::until_ready;
 
 /// Response timeout in HAProxy's usual configuration. The default of nginx is 60 s.
 const SHORTEST_PROXY_TIMEOUT: Duration = Duration::from_secs(50);
@@ -47,10 +49,7 @@ async fn start_nginx(libra: &Libra, dir: &Path) -> Result<(Api, GroupProcess)> {
     command.arg("-p").arg(dir).arg("-c").arg(&file);
     let process = GroupProcess::start("nginx", command, &dir.join("nginx.log"))?;
     let api = Api::new(&format!("http://127.0.0.1:{port}"))?;
-    until("nginx to pass requests on", TIME_LIMIT, || async {
-        Ok(api.ready().await)
-    })
-    .await?;
+    until_ready(&api).await?;
     Ok((api, process))
 }
 

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Api, Libra, State, Submit, libra, until};
 use libra_tests::scene::TIME_LIMIT;
 
-use crate::support::{Admin, Client, assert_contains, one_node, scrape, until_logged};
+use crate::support::{Admin, Client, assert_contains, one_node, run_ok, scrape, until_logged};
 
 const FILE_KEY: &str = "spark.config.spark.scheduler.allocation.file";
 
@@ -55,12 +55,7 @@ async fn the_allocation_file_seeds_pools_and_warnings_are_logged_once() -> Resul
 
     // The stub lacks the plug-in. The log says so once, not for each session.
     for session in ["a", "b", "c"] {
-        crate::assert_succeeded(
-            &libra
-                .api
-                .run(session, &Submit::sql("SELECT 1"), TIME_LIMIT)
-                .await?,
-        );
+        run_ok(&libra.api, session, &Submit::sql("SELECT 1")).await?;
     }
     logged_once(&libra, "task-level pools are off")?;
 
@@ -110,8 +105,7 @@ async fn each_pool_has_its_own_metrics_and_queue_limit() -> Result<()> {
     .await?;
     let api = &libra.api;
     let in_pool = |sql: &str| Submit::sql(sql).pool("interactive");
-    let good = api.run("default", &in_pool("SELECT 1"), TIME_LIMIT).await?;
-    assert_eq!(good.state, State::Succeeded);
+    run_ok(api, "default", &in_pool("SELECT 1")).await?;
     let bad = in_pool("/* stub: error=DIVIDE_BY_ZERO */ SELECT 1");
     assert_eq!(
         api.run("default", &bad, TIME_LIMIT).await?.state,
@@ -189,8 +183,7 @@ async fn a_result_that_is_cut_frees_its_slot() -> Result<()> {
     .await?;
     let submit = Submit::sql("/* stub: rows=100 batch_rows=50 */ SELECT 1");
     for _ in 0..2 {
-        let ended = libra.api.run("default", &submit, TIME_LIMIT).await?;
-        ensure!(ended.state == State::Succeeded, "{ended:?}");
+        run_ok(&libra.api, "default", &submit).await?;
     }
     Ok(())
 }

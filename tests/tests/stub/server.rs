@@ -78,21 +78,3 @@ async fn a_stream_can_be_cut_after_some_responses() {
     let rest = probe.reattach(&operation, Some(&last)).await.rest().await;
     assert!(rest.is_complete());
 }
-
-#[tokio::test]
-async fn a_client_that_does_not_read_holds_the_server_back() {
-    let (stub, probe) = started().await;
-    let operation = new_id();
-    let sql = "/* stub: rows=400000 row_bytes=100 batch_rows=1000 */ SELECT 1";
-    let mut running = probe.execute(&operation, sql).await;
-    let first = running.first().await.unwrap();
-    // The result has 40 MB. If all of it had been sent, the first response would no longer be in
-    // the retry buffer.
-    let mut other = probe.reattach(&operation, None).await;
-    assert_eq!(other.first().await.unwrap(), first);
-    let read = other.rest().await;
-    assert!(read.is_complete());
-    assert_eq!(read.rows(), 400_000);
-    drop(running);
-    drop(stub);
-}

@@ -5,7 +5,7 @@ use std::cell::Cell;
 
 use anyhow::{Context, Result};
 use libra_tests::harness::{
-    Api, CommandOutput, Libra, SessionState, State, Statement, Submit, WaitReason, libra, until,
+    Api, CommandOutput, Libra, SessionState, State, Statement, Submit, WaitReason, until,
     until_some,
 };
 use libra_tests::scene::{TIME_LIMIT, sql};
@@ -14,6 +14,8 @@ use libra_tests::stub::faults::{Fault, Lose, Method};
 use libra_tests::stub::net::Mode;
 use libra_tests::stub::server::StubSpark;
 use serde_json::Value;
+
+use crate::support::{Admin, Client, one_node, run_ok, run_with_key};
 
 /// Directive for the stub: the statement runs longer than the test.
 const LONG_RUNNING: &str = "delay_ms=600000";
@@ -26,10 +28,11 @@ async fn two_stubs(settings: Settings) -> Result<([StubSpark; 2], [String; 2])> 
     Ok((stubs, servers))
 }
 
-/// Creates a session by submitting a statement to it. Returns the session's server.
-async fn server_of_new_session(api: &Api, session: &str, directive: &str) -> Result<String> {
-    api.submit(session, &sql(directive)).await?;
-    Ok(api.session(session).await?.server)
+/// Creates a session with a statement that does not end, and checks which server it gets.
+async fn open_on(api: &Api, session: &str, server: &str) -> Result<()> {
+    api.submit(session, &sql(LONG_RUNNING)).await?;
+    assert_eq!(api.session(session).await?.server, server, "{session}");
+    Ok(())
 }
 
 /// Waits until the coordinator reports this state of a server.
@@ -55,48 +58,32 @@ async fn new_sessions_go_where_least_is_running_and_spark_is_up() -> Result<()> 
     let libra = start_isolated(&[&first, &second]).await?;
     let api = &libra.api;
 
-    assert_eq!(server_of_new_session(api, "a", LONG_RUNNING).await?, first);
+    open_on(api, "a", &first).await?;
     until_running(api, "a", 1).await?;
-    assert_eq!(
-        server_of_new_session(api, "b", LONG_RUNNING).await?,
-        second,
-        "less runs"
-    );
+    open_on(api, "b", &second).await?;
     until_running(api, "b", 1).await?;
     api.submit("b", &sql(LONG_RUNNING)).await?;
     until_running(api, "b", 2).await?;
-    assert_eq!(
-        server_of_new_session(api, "c", LONG_RUNNING).await?,
-        first,
-        "less runs"
-    );
+    open_on(api, "c", &first).await?;
     until_running(api, "c", 1).await?;
 
     let down = stubs.first().context("two stubs")?.net();
     down.set_mode(Mode::Refuse);
     until_server_state(api, &first, "DOWN").await?;
     for session in ["d", "e", "f"] {
-        let server = server_of_new_session(api, session, LONG_RUNNING).await?;
-        assert_eq!(server, second, "{session}: the other is down");
+        open_on(api, session, &second).await?;
         until_running(api, session, 1).await?;
     }
 
     down.set_mode(Mode::Open);
     until_server_state(api, &first, "UP").await?;
-    assert_eq!(
-        server_of_new_session(api, "g", LONG_RUNNING).await?,
-        first,
-        "it is back"
-    );
+    open_on(api, "g", &first).await?;
     until_running(api, "g", 1).await
 }
 
 /// Runs `libra admin LINE` against a coordinator, and checks its exit code.
 async fn admin(coordinator: &Libra, line: &str, exit_code: i32) -> Result<CommandOutput> {
-    let line = format!("admin --endpoint 127.0.0.1:{} {line}", coordinator.grpc());
-    libra(&line.split(' ').collect::<Vec<_>>())
-        .await?
-        .expect(exit_code)
+    Admin::of(coordinator).run(line).await?.expect(exit_code)
 }
 
 /// Adds a server, and waits until it is up.
@@ -124,11 +111,11 @@ async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed
     let (_stubs, [first, second]) = two_stubs(Settings::default()).await?;
     let coordinator = start_isolated(&[&first]).await?;
     let api = &coordinator.api;
-    assert_eq!(server_of_new_session(api, "a", LONG_RUNNING).await?, first);
+    open_on(api, "a", &first).await?;
 
     admin(&coordinator, &format!("servers add {second} --slots 1"), 0).await?;
     until_server_state(api, &second, "UP").await?;
-    assert_eq!(server_of_new_session(api, "b", LONG_RUNNING).await?, second);
+    open_on(api, "b", &second).await?;
     until_running(api, "b", 1).await?;
     let waits = api.submit("b", &Submit::sql("SELECT 1")).await?;
     let waits = api.statement(&waits.job_id).await?;
@@ -141,10 +128,7 @@ async fn a_server_is_added_with_its_own_slots_and_another_is_drained_and_removed
 
     drain_server(&coordinator, &first).await?;
     for session in ["c", "d"] {
-        assert_eq!(
-            server_of_new_session(api, session, LONG_RUNNING).await?,
-            second
-        );
+        open_on(api, session, &second).await?;
     }
     until_running(api, "a", 1).await?;
     let remove = format!("servers remove {first} --yes");
@@ -162,11 +146,9 @@ async fn a_pool_runs_on_the_addresses_of_its_group_with_its_sharing_level() -> R
         .set("spark.server-groups.etl.sharing", "per-user")
         .start()
         .await?;
-    let patch = node
-        .api
-        .request(reqwest::Method::PATCH, "pools/low-priority");
-    let body = serde_json::json!({"serverGroup": "etl"});
-    node.api.send(patch.json(&body)).await?.expect(&[200])?;
+    Client::new(&node.api)
+        .json(r#"PATCH pools/low-priority {"serverGroup": "etl"}"#)
+        .await?;
     for (pool, session, address) in [
         ("default", "default", &first),
         ("low-priority", "default.etl@anonymous", &second),
@@ -203,10 +185,7 @@ async fn the_shared_session_leaves_a_drained_server_when_it_is_idle() -> Result<
         Ok(api.session("default").await?.server == second)
     })
     .await?;
-    let ended = api
-        .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
-        .await?;
-    assert_eq!(ended.state, State::Succeeded, "{:?}", ended.error);
+    run_ok(api, "default", &Submit::sql("SELECT 1")).await?;
     assert_eq!(api.session("default").await?.resets.len(), 1);
     Ok(())
 }
@@ -225,22 +204,12 @@ async fn sessions_leave_drained_servers_with_their_state_also_if_the_server_is_d
     let view = |text: &str| Submit::sql(format!("CREATE TEMP VIEW mine AS SELECT 7 /* {text} */"));
     api.run("small", &view(""), TIME_LIMIT).await?;
     // On a busy machine, a debug build may not commit so large a statement in time. Then a client repeats the request.
-    let run_large = async |key: &str, statement: Submit| {
-        let accepted = until_some("the statement to be accepted", TIME_LIMIT, || async {
-            let request = api.request(reqwest::Method::POST, "sessions/large/statements");
-            let reply = api
-                .send(request.header("Idempotency-Key", key).json(&statement))
-                .await?;
-            (reply.status != 503)
-                .then(|| reply.json::<Statement>(&[200, 202]))
-                .transpose()
-        });
-        api.ended(&accepted.await?.job_id, TIME_LIMIT).await
-    };
-    run_large("view", view(&"x".repeat(3 << 20))).await?;
-    run_large(
+    run_with_key(api, "large", "view", &view(&"x".repeat(3 << 20))).await?;
+    run_with_key(
+        api,
+        "large",
         "setting",
-        Submit::sql(format!("SET long = {}", "x".repeat(3 << 20))),
+        &Submit::sql(format!("SET long = {}", "x".repeat(3 << 20))),
     )
     .await?;
     assert_eq!(api.session("small").await?.stays, []);
@@ -291,11 +260,8 @@ async fn sessions_leave_a_drained_server_two_at_a_time_and_spread() -> Result<()
         add_server(&coordinator, target).await?;
         // A session opens with this call, so each restore takes a while.
         stub.faults().add(Fault {
-            method: Method::AnalyzePlan,
             delay_ms: 1_000,
-            lose: Lose::Nothing,
-            cut_after: None,
-            times: u32::MAX,
+            ..Fault::losing(Method::AnalyzePlan, Lose::Nothing, u32::MAX)
         });
     }
     drain_server(&coordinator, &old.connection_string()).await?;
@@ -366,15 +332,11 @@ async fn drain_under_a_busy_client(settings: Settings) -> Result<()> {
 
 #[tokio::test]
 async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> Result<()> {
-    let stub = StubSpark::start(Settings::default()).await?;
+    let (stub, libra) = one_node(&[]).await?;
     let server = stub.connection_string();
-    let libra = Libra::on(&server).start().await?;
     let api = &libra.api;
     let statement = Submit::sql("SELECT 1");
-    assert_eq!(
-        api.run("default", &statement, TIME_LIMIT).await?.state,
-        State::Succeeded
-    );
+    run_ok(api, "default", &statement).await?;
 
     // The process still runs, and its port is open.
     stub.configure(|settings| settings.context_stopped = true);
@@ -391,10 +353,7 @@ async fn a_spark_whose_context_has_stopped_is_down_and_statements_are_told() -> 
 
     stub.configure(|settings| settings.context_stopped = false);
     until_server_state(api, &server, "UP").await?;
-    assert_eq!(
-        api.run("default", &statement, TIME_LIMIT).await?.state,
-        State::Succeeded
-    );
+    run_ok(api, "default", &statement).await?;
     Ok(())
 }
 
@@ -404,16 +363,10 @@ async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> 
     let libra = start_isolated(&[&first, &second]).await?;
     let api = &libra.api;
     for (session, server) in [("a", &first), ("b", &second)] {
-        assert_eq!(
-            &server_of_new_session(api, session, LONG_RUNNING).await?,
-            server
-        );
+        open_on(api, session, server).await?;
         until_running(api, session, 1).await?;
     }
-    let pool =
-        serde_json::json!({"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 1});
-    let put = api.request(reqwest::Method::PUT, "pools/one").json(&pool);
-    api.send(put).await?.expect(&[201])?;
+    Client::new(api).json(r#"PUT pools/one {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 1}"#).await?;
 
     let mut jobs = Vec::new();
     for (n, session) in ["a", "a", "a", "b", "b"].into_iter().enumerate() {
@@ -441,49 +394,44 @@ async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> 
 
 #[tokio::test]
 async fn status_names_the_limit_of_sessions_that_applies_in_shared_mode() -> Result<()> {
-    let stub = StubSpark::start(Settings::default()).await?;
-    let node = Libra::on(&stub.connection_string()).start().await?;
-    let admin = async |line: &str| admin(&node, line, 0).await;
-    let changed = admin("settings set session.max-sessions 50").await?.err;
-    assert!(
-        changed.contains("has no effect in SHARED mode"),
-        "{changed}"
-    );
-    admin("settings set limits.client-sessions 50").await?;
-    let status = admin("status").await?.out;
-    assert!(
-        status.contains("0 of 50 (limits.client-sessions), and the shared one"),
-        "{status}"
-    );
+    let (_stub, node) = one_node(&[]).await?;
+    let admin = Admin::of(&node);
+    admin
+        .script(
+            "$ settings set session.max-sessions 50
+             has no effect in SHARED mode
+             $ settings set limits.client-sessions 50
+             $ status
+             0 of 50 (limits.client-sessions), and the shared one
+             $ server-groups set default --sharing per-user",
+        )
+        .await?;
 
     // Without a login, the name in the request selects the user's session.
-    admin("server-groups set default --sharing per-user").await?;
     for user in ["ann", "bob"] {
         let submit = Submit {
             user: Some(user.to_owned()),
-            ..Submit::sql("SELECT 1")
+            ..sql("")
         };
-        let ended = node.api.run("default", &submit, TIME_LIMIT).await?;
         assert_eq!(
-            (ended.state, ended.session_id),
-            (State::Succeeded, format!("default@{user}"))
+            run_ok(&node.api, "default", &submit).await?.session_id,
+            format!("default@{user}")
         );
     }
     until("the shared session to be closed", TIME_LIMIT, || async {
-        Ok(admin("status")
+        Ok(admin
+            .run("status")
             .await?
             .out
             .contains("2 of 50 (limits.client-sessions)\n"))
     })
     .await?;
-    admin("server-groups set default --sharing shared").await?;
-    let ended = node
-        .api
-        .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
+    admin
+        .script("$ server-groups set default --sharing shared")
         .await?;
     assert_eq!(
-        (ended.state, ended.session_id.as_str()),
-        (State::Succeeded, "default")
+        run_ok(&node.api, "default", &sql("")).await?.session_id,
+        "default"
     );
     Ok(())
 }

@@ -9,7 +9,7 @@ use libra_tests::scene::{
 use libra_tests::stub::process::StubProcess;
 use serde_json::Value;
 
-use crate::support::{Admin, Client};
+use crate::support::{Admin, Client, run_ok};
 
 use crate::DOCTOR;
 
@@ -180,12 +180,7 @@ async fn doctor_reports_changed_settings_dead_nodes_and_a_lost_quorum() -> Resul
     let stub = stub().await?;
     let (mut cluster, admins) = start_cluster(&stub).await?;
     let one = &admins[0];
-    succeeded(
-        &cluster
-            .api(1)?
-            .run("one", &sql("rows=1"), TIME_LIMIT)
-            .await?,
-    )?;
+    run_ok(cluster.api(1)?, "one", &sql("rows=1")).await?;
     one.script(&format!(
         "$ {DOCTOR}
            3 of 3 nodes answered
@@ -271,7 +266,7 @@ async fn check_settings_change(api: &Api, admins: &[Admin; 3]) -> Result<()> {
         .await?;
     }
     let select = Submit::sql("SELECT 1");
-    succeeded(&api.run("two", &select, TIME_LIMIT).await?)?;
+    run_ok(api, "two", &select).await?;
     api.try_submit("three", &select, 0).await?.problem(429)?;
     admins[2]
         .script(&format!(

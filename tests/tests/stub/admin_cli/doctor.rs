@@ -7,7 +7,7 @@ use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 use reqwest::Method;
 
-use crate::support::{Admin, scrape, until_logged};
+use crate::support::{Admin, run_ok, scrape, until_logged};
 
 /// What `doctor` prints, on one line.
 async fn doctor(node: &Libra) -> Result<String> {
@@ -114,12 +114,7 @@ async fn an_audit_log_that_cannot_be_written_stops_the_start_or_is_a_problem() -
     ensure!(metrics.contains(r#"libra_health_up{component="audit"} 0"#));
 
     std::fs::create_dir(&folder)?;
-    succeeded(
-        &node
-            .api
-            .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
-            .await?,
-    )?;
+    run_ok(&node.api, "default", &Submit::sql("SELECT 1")).await?;
     until("doctor to be content", TIME_LIMIT, || async {
         Ok(!doctor(&node).await?.contains("audit"))
     })

@@ -2,19 +2,15 @@
 
 use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::{Libra, Submit, create_token};
-use libra_tests::scene::{TIME_LIMIT, stub, succeeded};
+use libra_tests::scene::stub;
 use serde_json::json;
 
-use crate::support::{Admin, Client, one_node};
+use crate::support::{Admin, Client, one_node, run_ok};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()> {
     let (spark, old) = one_node(&[]).await?;
-    succeeded(
-        &old.api
-            .run("default", &Submit::sql("SELECT 1"), TIME_LIMIT)
-            .await?,
-    )?;
+    run_ok(&old.api, "default", &Submit::sql("SELECT 1")).await?;
     let (admin, folder) = (Admin::of(&old), tempfile::tempdir()?);
     let file = folder.path().join("libra.backup").display().to_string();
     admin.script("$ pools set kept --weight 7").await?;

@@ -11,7 +11,7 @@ use libra_tests::load::RetryingClients;
 use tempfile::{NamedTempFile, TempPath};
 
 use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
-use crate::support::Admin;
+use crate::support::{Admin, run_ok};
 
 const CLIENTS: usize = 4;
 
@@ -70,8 +70,7 @@ async fn sessions_and_pools(cluster: &Cluster, via: u64) -> Result<(Vec<String>,
 async fn a_backup_under_load_is_restored_into_a_new_cluster() -> Result<()> {
     let stub = stub().await?;
     let mut old = three_nodes(&stub).isolated(CLIENTS + 4).start().await?;
-    let kept = old.api(1)?.run("kept", &sql("rows=30"), TIME_LIMIT).await?;
-    assert_succeeded(&kept);
+    let kept = run_ok(old.api(1)?, "kept", &sql("rows=30")).await?;
     let hanging = old.api(2)?.submit("kept", &sql("hang")).await?;
     Admin::of(old.node(3)?)
         .script("$ pools set nightly --weight 7")

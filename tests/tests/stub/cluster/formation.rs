@@ -1,9 +1,10 @@
 //! What operators see of a node that cannot form or join a cluster. `raft/tests` and the simulation test the rules.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Libra, until};
+use libra_tests::harness::Libra;
 
-use super::{TIME_LIMIT, stub, three_nodes};
+use super::{stub, three_nodes};
+use crate::support::{assert_contains, until_dead, until_logged};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_logs_why_it_waits_for_peers_or_is_refused() -> Result<()> {
@@ -12,10 +13,7 @@ async fn a_node_logs_why_it_waits_for_peers_or_is_refused() -> Result<()> {
     cluster.spawn(1)?;
     cluster.spawn(2)?;
     for id in [1, 2] {
-        until("the node to log what it waits for", TIME_LIMIT, || async {
-            Ok(cluster.node(id)?.log()?.contains("waiting for"))
-        })
-        .await?;
+        until_logged(cluster.node(id)?, "waiting for").await?;
         ensure!(!cluster.api(id)?.ready().await, "node {id} is ready");
     }
     cluster.spawn(3)?;
@@ -35,15 +33,7 @@ async fn a_node_logs_why_it_waits_for_peers_or_is_refused() -> Result<()> {
         .set("libra.cluster.peers.4", format!("127.0.0.1:{port}"));
     let mut stranger = stranger.prepare()?;
     stranger.spawn()?;
-    until("the stranger to give up", TIME_LIMIT, || {
-        let exited = stranger.exited();
-        async move { Ok(exited?.is_some_and(|status| !status.success())) }
-    })
-    .await?;
-    let log = stranger.log()?;
-    ensure!(
-        log.contains("another") && log.contains("libra"),
-        "no reason: {log}"
-    );
+    until_dead(&mut stranger).await?;
+    assert_contains(&stranger.log()?, &["another", "libra"]);
     cluster.until_registries_equal().await
 }

@@ -8,6 +8,7 @@ use libra_tests::harness::{sleep_for, until};
 
 use super::backups::{backup, restore};
 use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
+use crate::support::run_ok;
 
 /// Nodes exchange only statements that ended more than 10 s ago.
 const EXCHANGE_DELAY: Duration = Duration::from_secs(11);
@@ -20,10 +21,7 @@ async fn every_node_finds_old_statements() -> Result<()> {
     let api = cluster.api(1)?;
     let mut jobs = Vec::new();
     for _ in 0..3 {
-        let ended = api
-            .run("default", &sql("rows=3000 row_bytes=50"), TIME_LIMIT)
-            .await?;
-        assert_succeeded(&ended);
+        let ended = run_ok(api, "default", &sql("rows=3000 row_bytes=50")).await?;
         jobs.push(ended.job_id);
     }
     let oldest = &jobs[0];

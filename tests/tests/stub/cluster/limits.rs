@@ -1,10 +1,10 @@
 //! Limits: statements of the maximum length run, and a deleted session makes room for another at once.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Api, Cluster, Statement, Submit};
-use reqwest::{Method, StatusCode};
+use libra_tests::harness::{Cluster, Submit};
 
 use super::{assert_succeeded, sql, stub, three_nodes, until_running};
+use crate::support::{Client, run_with_key};
 
 /// Default of `libra.limits.code-bytes`.
 const MAX_CODE_BYTES: usize = 4 << 20;
@@ -18,19 +18,6 @@ fn statement_of_length(bytes: usize, filler: char) -> Submit {
     Submit::sql(code)
 }
 
-/// Submits as clients do: after a 503 it repeats the request with the same `Idempotency-Key`.
-async fn run(api: &Api, submit: &Submit, key: &str) -> Result<Statement> {
-    let path = "sessions/default/statements?wait=30";
-    loop {
-        let request = api.request(Method::POST, path);
-        let request = request.header("Idempotency-Key", key).json(submit);
-        let reply = api.send(request).await?;
-        if reply.status != StatusCode::SERVICE_UNAVAILABLE {
-            return reply.json(&[200]);
-        }
-    }
-}
-
 /// Runs a statement of the maximum length for each filler, each at another node. The first is a follower.
 async fn check_code_limit(cluster: &Cluster, fillers: &[char]) -> Result<()> {
     let leader = cluster.leader().await?;
@@ -38,7 +25,7 @@ async fn check_code_limit(cluster: &Cluster, fillers: &[char]) -> Result<()> {
     for (id, &filler) in nodes.zip(fillers) {
         let submit = statement_of_length(MAX_CODE_BYTES, filler);
         let key = format!("at-node-{id}");
-        let statement = run(cluster.api(id)?, &submit, &key).await?;
+        let statement = run_with_key(cluster.api(id)?, "default", &key, &submit).await?;
         assert_succeeded(&statement);
         let other = cluster.others(id)[0];
         let seen = cluster.api(other)?.statement(&statement.job_id).await?;
@@ -69,7 +56,7 @@ async fn long_statements_of_the_maximum_length_reach_every_node() -> Result<()> 
     cluster.kill9(missing)?;
     for key in ["first-missed", "second-missed"] {
         let submit = statement_of_length(MAX_CODE_BYTES, 'x');
-        assert_succeeded(&run(cluster.api(leader)?, &submit, key).await?);
+        assert_succeeded(&run_with_key(cluster.api(leader)?, "default", key, &submit).await?);
     }
     cluster.restart(missing).await?;
     cluster.until_registries_equal().await
@@ -84,15 +71,11 @@ async fn after_a_delete_every_node_lets_another_session_in_at_once() -> Result<(
     until_running(&stub, &running).await?;
     for deletes in cluster.ids() {
         for submits in cluster.ids() {
-            let api = cluster.api(deletes)?;
-            let close = api.request(Method::DELETE, &format!("sessions/{held}"));
-            api.send(close).await?.expect(&[204])?;
-            held = format!("by-{submits}-after-{deletes}");
-            let reply = cluster
-                .api(submits)?
-                .try_submit(&held, &sql("hang"), 0)
+            Client::new(cluster.api(deletes)?)
+                .answers(&format!("DELETE sessions/{held}"), 204, "")
                 .await?;
-            let running: Statement = reply.json(&[202])?;
+            held = format!("by-{submits}-after-{deletes}");
+            let running = cluster.api(submits)?.submit(&held, &sql("hang")).await?;
             until_running(&stub, &running).await?;
         }
     }

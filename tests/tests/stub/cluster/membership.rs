@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use libra_proto::admin::{DrainNodeRequest, UndrainNodeRequest};
-use libra_tests::harness::{Cluster, until, until_some};
+use libra_tests::harness::{Cluster, until};
 use libra_tests::load::RetryingClients;
 
-use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
+use super::{TIME_LIMIT, nothing_ran_twice, sql, stub, three_nodes};
+use crate::support::{run_ok, until_dead, until_logged, until_ready};
 
 const CLIENTS: usize = 5;
 
@@ -21,17 +22,10 @@ async fn voters(cluster: &Cluster, via: u64) -> Result<BTreeSet<u64>> {
 async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).isolated(CLIENTS + 4).start().await?;
-    let kept = cluster
-        .api(1)?
-        .run("kept", &sql("rows=3000 row_bytes=50"), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&kept);
+    let kept = run_ok(cluster.api(1)?, "kept", &sql("rows=3000 row_bytes=50")).await?;
     let bytes = cluster.api(1)?.arrow(&kept.job_id).await?;
     let load = RetryingClients::begin(&cluster.apis(), CLIENTS, true);
-    until("some load", TIME_LIMIT, || async {
-        Ok(load.so_far().succeeded > CLIENTS)
-    })
-    .await?;
+    load.until_each_client_progressed(TIME_LIMIT).await?;
 
     check_drain(&cluster, cluster.leader().await?).await?;
     let fourth = cluster.prepare_new_node().await?;
@@ -71,15 +65,8 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
 
     // Node 1 was removed from its cluster. When it starts again, it says so in its log and ends.
     cluster.spawn(1)?;
-    let first = cluster.node_mut(1)?;
-    let status = until_some("the removed node to end", TIME_LIMIT, || {
-        let exited = first.exited();
-        async { exited }
-    })
-    .await?;
-    ensure!(!status.success(), "{status}");
-    let log = first.log()?;
-    ensure!(log.contains("removed from its cluster"), "{log}");
+    until_dead(cluster.node_mut(1)?).await?;
+    until_logged(cluster.node(1)?, "removed from its cluster").await?;
     for (id, view) in cluster.views().await {
         let ids: Vec<u64> = view.nodes.iter().map(|node| node.node_id).collect();
         assert_eq!(ids, [2, 3, 4], "node {id}");
@@ -88,11 +75,7 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
     // The new node is a full member: with one old node it is a quorum.
     let old = cluster.others(fourth)[0];
     cluster.kill9(old)?;
-    let ended = cluster
-        .api(fourth)?
-        .run("kept", &sql("rows=1"), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&ended);
+    run_ok(cluster.api(fourth)?, "kept", &sql("rows=1")).await?;
     Ok(())
 }
 
@@ -109,8 +92,5 @@ async fn check_drain(cluster: &Cluster, node_id: u64) -> Result<()> {
     })
     .await?;
     admin.undrain_node(UndrainNodeRequest { node_id }).await?;
-    until("it to be ready", TIME_LIMIT, || async {
-        Ok(api.ready().await)
-    })
-    .await
+    until_ready(api).await
 }

@@ -7,19 +7,17 @@ use anyhow::{Result, ensure};
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetWithDefault, Operation};
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
-use libra_proto::spark::{
-    ConfigRequest, ExecutePlanRequest, KeyValue, Plan, Relation, Sql, UserContext, plan, relation,
-};
+use libra_proto::spark::{ConfigRequest, ExecutePlanRequest, KeyValue, UserContext};
 use libra_proto::types::PLUGIN_PROTOCOL;
 use libra_tests::stub::process::StubProcess;
-use reqwest::Method;
 use serde_json::json;
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use uuid::Uuid;
 
-use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
+use super::{nothing_ran_twice, sql, stub, three_nodes};
+use crate::support::{Client, execute_request, run_ok};
 
 /// A revision that is higher than all real ones.
 const FORGED_REVISION: &str = "99999999999999-1";
@@ -38,23 +36,22 @@ async fn a_statement_runs_only_with_the_present_pools() -> Result<()> {
     let cluster = three_nodes(&stub).nodes(1).start().await?;
     let api = cluster.api(1)?;
     let pushed_after_statement = async || {
-        let ended = api.run("default", &sql("rows=1"), TIME_LIMIT).await?;
-        assert_succeeded(&ended);
+        run_ok(api, "default", &sql("rows=1")).await?;
         stub.pushed_state().await
     };
     let first = pushed_after_statement().await?;
     assert_eq!(first["pools"][0]["name"], "default");
     assert_eq!(first["pools"][0]["weight"], 1);
 
-    let settings = api.request(Method::PATCH, "settings");
-    let settings = settings.json(&json!({"limits.client-sessions": 500}));
-    api.send(settings).await?.expect(&[200])?;
+    Client::new(api)
+        .json(r#"PATCH settings {"limits.client-sessions": 500}"#)
+        .await?;
     let same = pushed_after_statement().await?;
     assert_eq!(same, first, "another setting is no change of the pools");
 
-    let pool = json!({"weight": 7, "minShare": 2, "schedulingMode": "FAIR"});
-    let put = api.request(Method::PUT, "pools/default").json(&pool);
-    api.send(put).await?.expect(&[200])?;
+    Client::new(api)
+        .json(r#"PATCH pools/default {"weight": 7}"#)
+        .await?;
     let changed = pushed_after_statement().await?;
     assert_eq!(changed["pools"][0]["weight"], 7);
     nothing_ran_twice(&stub).await
@@ -98,20 +95,10 @@ impl Forger {
 
     /// Runs a statement, and returns its number of responses.
     async fn execute(&mut self) -> Result<usize> {
-        let query = Sql {
-            query: sql("rows=1").code,
-            ..Sql::default()
-        };
         let request = Self::request(ExecutePlanRequest {
-            session_id: self.session.clone(),
             user_context: Self::user(),
-            plan: Some(Plan {
-                op_type: Some(plan::OpType::Root(Relation {
-                    rel_type: Some(relation::RelType::Sql(query)),
-                    common: None,
-                })),
-            }),
-            ..ExecutePlanRequest::default()
+            request_options: Vec::new(),
+            ..execute_request(&self.session, "")
         });
         let mut responses = self.rpc.execute_plan(request).await?.into_inner();
         let mut count = 0;

@@ -2,11 +2,12 @@
 //! The simulation checks how soon it refuses.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Api, Reply, until, until_some};
+use libra_tests::harness::{Api, Reply, until_some};
 use libra_tests::stub::conformance::probe::{Probe, new_id};
 use tonic::Code;
 
 use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
+use crate::support::{run_ok, until_ready};
 
 /// Checks that the node refuses reads and writes, instead of responding with stale data.
 async fn check_all_refused(api: &Api, job: &str) -> Result<()> {
@@ -61,11 +62,7 @@ async fn check_stale_reads(api: &Api, job: &str) -> Result<u64> {
 async fn without_quorum_a_node_refuses_and_with_quorum_it_serves_again() -> Result<()> {
     let stub = stub().await?;
     let mut cluster = three_nodes(&stub).start().await?;
-    let ended = cluster
-        .any()?
-        .run("default", &sql("rows=5"), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&ended);
+    let ended = run_ok(cluster.any()?, "default", &sql("rows=5")).await?;
     let job = ended.job_id;
     let leader = cluster.leader().await?;
     let followers = cluster.others(leader);
@@ -81,12 +78,9 @@ async fn without_quorum_a_node_refuses_and_with_quorum_it_serves_again() -> Resu
     ensure!(after >= before, "applied index {after} after {before}");
 
     cluster.restart(killed).await?;
-    until("the node to serve again", TIME_LIMIT, || async {
-        Ok(api.ready().await)
-    })
-    .await?;
+    until_ready(&api).await?;
     assert_succeeded(&api.statement(&job).await?);
-    assert_succeeded(&api.run("default", &sql("rows=5"), TIME_LIMIT).await?);
+    run_ok(&api, "default", &sql("rows=5")).await?;
     cluster.restart(leader).await?;
     cluster.until_registries_equal().await
 }

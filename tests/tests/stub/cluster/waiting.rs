@@ -1,12 +1,13 @@
 //! `waitingFor`: all nodes report the same reason why a statement waits.
 
 use anyhow::{Context as _, Result};
-use libra_proto::admin::{PausePoolRequest, ResumePoolRequest, WaitReason};
+use libra_proto::admin::WaitReason;
 use libra_tests::harness::{Cluster, State, Submit, until};
 use libra_tests::stub::net::Mode;
 use serde_json::{Value, json};
 
 use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
+use crate::support::Admin;
 
 /// Waits until all nodes report this reason, and this number of statements ahead.
 async fn until_all_report(
@@ -56,15 +57,13 @@ async fn every_node_says_why_a_statement_waits() -> Result<()> {
     until_all_report(&cluster, &first.job_id, WaitReason::Slot, 0).await?;
     until_all_report(&cluster, &second.job_id, WaitReason::Slot, 1).await?;
 
-    let name = || "default".to_owned();
-    let pause = PausePoolRequest { name: name() };
-    cluster.admin(3).await?.pause_pool(pause).await?;
+    let admin = Admin::of(cluster.node(3)?);
+    admin.script("$ pools pause default").await?;
     until_all_report(&cluster, &second.job_id, WaitReason::PoolPaused, 1).await?;
     let pools = cluster.api(1)?.pools().await?.pools;
     let default = pools.iter().find(|pool| pool.name == "default");
     assert_eq!(default.context("default")?.state, "paused");
-    let resume = ResumePoolRequest { name: name() };
-    cluster.admin(3).await?.resume_pool(resume).await?;
+    admin.script("$ pools resume default").await?;
 
     stub.set_net(Mode::Refuse).await?;
     until_all_report(&cluster, &second.job_id, WaitReason::SparkUnreachable, 1).await?;

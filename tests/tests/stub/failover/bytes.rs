@@ -7,6 +7,7 @@ use libra_tests::harness::{Cluster, Submit, bytes_below, until};
 use super::{
     Role, TIME_LIMIT, nothing_ran_twice, session_and_victim, sql, stub, succeeded, three_nodes,
 };
+use crate::support::{run_ok, until_ready};
 
 /// 23 MB in 200 batches, in about four seconds.
 const BIG: &str = "/* stub: rows=80000 row_bytes=280 batch_rows=400 batch_delay_ms=20 */ SELECT 1";
@@ -17,8 +18,7 @@ const MEDIUM_BYTES: u64 = 2_200_000;
 /// Runs a statement. Returns its id and its result.
 async fn run(cluster: &Cluster, session: &str, code: &str) -> Result<(String, Bytes)> {
     let api = cluster.any()?;
-    let ended = api.run(session, &Submit::sql(code), TIME_LIMIT).await?;
-    succeeded(&ended)?;
+    let ended = run_ok(api, session, &Submit::sql(code)).await?;
     let bytes = api.arrow(&ended.job_id).await?;
     Ok((ended.job_id, bytes))
 }
@@ -27,10 +27,7 @@ async fn run(cluster: &Cluster, session: &str, code: &str) -> Result<(String, By
 async fn check_results(cluster: &Cluster, results: &[(String, Bytes)]) -> Result<()> {
     for id in cluster.running() {
         let api = cluster.api(id)?;
-        until("the node to serve", TIME_LIMIT, || async {
-            Ok(api.ready().await)
-        })
-        .await?;
+        until_ready(api).await?;
         for (job, wanted) in results {
             ensure!(api.arrow(job).await? == *wanted, "{job} at node {id}");
         }

@@ -21,6 +21,7 @@ use libra_tests::stub::engine::{Outcome, Settings};
 use libra_tests::stub::server::StubSpark;
 
 use crate::assert_succeeded;
+use crate::support::{run_ok, until_dead};
 
 const FAILPOINTS: &str = "FAILPOINTS";
 
@@ -46,12 +47,7 @@ async fn submit_directive(libra: &Libra, directive: &str) -> Result<Statement> {
 
 /// Runs a statement, and checks that it succeeds.
 async fn run_directive(libra: &Libra, directive: &str) -> Result<Statement> {
-    let ended = libra
-        .api
-        .run("default", &sql(directive), TIME_LIMIT)
-        .await?;
-    assert_succeeded(&ended);
-    Ok(ended)
+    run_ok(&libra.api, "default", &sql(directive)).await
 }
 
 /// First statement of a coordinator, during which a fail point killed the coordinator.
@@ -85,15 +81,6 @@ async fn kill_before_response(
     let doomed = kill_at("sent-not-answered", libra, directive).await?;
     ensure!(run_count(stub, &doomed.code) == 1, "it never reached Spark");
     Ok(doomed)
-}
-
-/// Waits until a fail point has killed the coordinator.
-async fn until_dead(libra: &mut Libra) -> Result<()> {
-    until("the coordinator to die", TIME_LIMIT, || {
-        let exited = libra.exited();
-        async move { Ok(exited?.is_some()) }
-    })
-    .await
 }
 
 /// Waits until a statement is `running`, and then for the time that sending it can take.

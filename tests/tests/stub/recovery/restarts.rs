@@ -3,11 +3,12 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Libra, Signal, State, until};
+use libra_tests::harness::{Libra, Signal, until};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 
 use super::{FAILPOINTS, TIME_LIMIT, sql, until_dead};
+use crate::support::run_ok;
 
 /// Process ids of the coordinators that use this data directory.
 fn coordinator_pids(libra: &Libra) -> Result<Vec<u32>> {
@@ -48,8 +49,7 @@ async fn libra_serve_is_killed_again_and_again_and_the_same_command_serves_each_
         .await?;
         drop(left);
         libra.until_ready(TIME_LIMIT).await?;
-        let ended = libra.api.run("default", &sql(""), TIME_LIMIT).await?;
-        ensure!(ended.state == State::Succeeded, "{round}: {ended:?}");
+        run_ok(&libra.api, "default", &sql("")).await?;
     }
     Ok(())
 }

@@ -4,23 +4,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use libra_tests::harness::{Libra, Statement, Submit, until};
+use libra_tests::harness::{Libra, until};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
-use reqwest::Method;
 
-use super::{TIME_LIMIT, assert_succeeded, run_count, run_directive, sql, start, until_ended};
+use super::{TIME_LIMIT, assert_succeeded, run_count, run_directive, sql, start};
+use crate::support::run_with_key;
 
 /// Time limit for a clean-up, which runs every 30 s.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(50);
 const RETAINED_STATEMENTS: usize = 3;
-
-async fn submit_with_key(libra: &Libra, key: &str, submit: &Submit) -> Result<Statement> {
-    let path = "sessions/default/statements?wait=20";
-    let request = libra.api.request(Method::POST, path).json(submit);
-    let request = request.header("Idempotency-Key", key);
-    libra.api.send(request).await?.json(&[200, 202])
-}
 
 fn files(dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
@@ -54,12 +47,10 @@ async fn what_retention_no_longer_keeps_goes_with_its_file_and_its_key() -> Resu
         .start()
         .await?;
     let submit = sql("rows=3 row_bytes=1000");
-    let first = submit_with_key(&libra, "k", &submit).await?;
+    let run_keyed = || run_with_key(&libra.api, "default", "k", &submit);
+    let first = run_keyed().await?;
     assert_succeeded(&first);
-    assert_eq!(
-        submit_with_key(&libra, "k", &submit).await?.job_id,
-        first.job_id
-    );
+    assert_eq!(run_keyed().await?.job_id, first.job_id);
     assert_eq!(result_file_count(&libra, &first.job_id), 1);
 
     let mut kept = Vec::new();
@@ -78,12 +69,12 @@ async fn what_retention_no_longer_keeps_goes_with_its_file_and_its_key() -> Resu
         assert!(!libra.api.arrow(&statement.job_id).await?.is_empty());
     }
 
-    let again = submit_with_key(&libra, "k", &submit).await?;
+    let again = run_keyed().await?;
     assert_ne!(
         again.job_id, first.job_id,
         "the key went with its statement"
     );
-    assert_succeeded(&until_ended(&libra, &again.job_id).await?);
+    assert_succeeded(&again);
     assert_eq!(
         run_count(&stub, &submit.code),
         2,

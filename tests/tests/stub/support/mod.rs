@@ -1,11 +1,15 @@
-//! How the tests use a node: as its operator, and as a client over HTTP.
+//! How the tests use a node: as its operator, and as a client.
 
 mod admin;
 mod client;
 
 use anyhow::Result;
-use libra_tests::harness::{Api, Libra, until};
-use libra_tests::scene::TIME_LIMIT;
+use libra_proto::spark::execute_plan_request::{RequestOption, request_option};
+use libra_proto::spark::{
+    ExecutePlanRequest, Plan, ReattachOptions, Relation, Sql, plan, relation,
+};
+use libra_tests::harness::{Api, Libra, Statement, Submit, until, until_some};
+use libra_tests::scene::{TIME_LIMIT, succeeded};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 
@@ -20,6 +24,45 @@ pub(crate) async fn one_node(settings: &[(&str, &str)]) -> Result<(StubSpark, Li
         .iter()
         .fold(node, |it, (key, value)| it.set(key, value));
     Ok((spark, node.start().await?))
+}
+
+/// Runs a statement, which must succeed.
+pub(crate) async fn run_ok(api: &Api, session: &str, submit: &Submit) -> Result<Statement> {
+    let ended = api.run(session, submit, TIME_LIMIT).await?;
+    succeeded(&ended)?;
+    Ok(ended)
+}
+
+/// Runs a statement as clients do: after a 503 it repeats the request with the same `Idempotency-Key`.
+pub(crate) async fn run_with_key(
+    api: &Api,
+    session: &str,
+    key: &str,
+    submit: &Submit,
+) -> Result<Statement> {
+    let line = format!("POST sessions/{session}/statements idempotency-key:{key}");
+    let accepted = until_some("the statement to be accepted", TIME_LIMIT, || async {
+        let reply = api
+            .send(Client::new(api).request(&line)?.json(submit))
+            .await?;
+        (reply.status != 503)
+            .then(|| reply.json::<Statement>(&[200, 202]))
+            .transpose()
+    });
+    api.ended(&accepted.await?.job_id, TIME_LIMIT).await
+}
+
+pub(crate) async fn until_ready(api: &Api) -> Result<()> {
+    until("readiness", TIME_LIMIT, || async { Ok(api.ready().await) }).await
+}
+
+/// Waits until a node ends by itself, with a failure.
+pub(crate) async fn until_dead(node: &mut Libra) -> Result<()> {
+    until("the node to fail", TIME_LIMIT, || {
+        let exited = node.exited();
+        async move { Ok(exited?.is_some_and(|status| !status.success())) }
+    })
+    .await
 }
 
 pub(crate) fn livy_port(node: &Libra) -> Result<Api> {
@@ -46,5 +89,30 @@ pub(crate) async fn until_logged(node: &Libra, text: &str) -> Result<()> {
 pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "no `{part}` in: {text}");
+    }
+}
+
+/// A query of a Spark Connect client, whose response can be read again.
+pub(crate) fn execute_request(session: &str, operation: &str) -> ExecutePlanRequest {
+    let sql = Sql {
+        query: "SELECT 1".to_owned(),
+        ..Sql::default()
+    };
+    let root = Relation {
+        rel_type: Some(relation::RelType::Sql(sql)),
+        ..Relation::default()
+    };
+    let reattachable = ReattachOptions { reattachable: true };
+    let reattachable = request_option::RequestOption::ReattachOptions(reattachable);
+    ExecutePlanRequest {
+        session_id: session.to_owned(),
+        operation_id: Some(operation.to_owned()).filter(|id| !id.is_empty()),
+        plan: Some(Plan {
+            op_type: Some(plan::OpType::Root(root)),
+        }),
+        request_options: vec![RequestOption {
+            request_option: Some(reattachable),
+        }],
+        ..ExecutePlanRequest::default()
     }
 }

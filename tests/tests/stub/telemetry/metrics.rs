@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
-use crate::support::scrape;
+use crate::support::{run_ok, scrape};
 
 /// A metric: its type and its labels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -104,10 +104,7 @@ async fn run_workload(
     check_values(cluster, &roles).await?;
     let api = cluster.api(roles.receiver)?.clone();
     for pool in ["default", "high-priority", "low-priority", "interactive"] {
-        let ended = api
-            .run(&roles.session, &sql("rows=50").pool(pool), TIME_LIMIT)
-            .await?;
-        assert_succeeded(&ended);
+        let ended = run_ok(&api, &roles.session, &sql("rows=50").pool(pool)).await?;
         api.pages(&ended.job_id, 20).await?;
         api.arrow(&ended.job_id).await?;
     }
@@ -168,10 +165,7 @@ async fn metrics_have_right_values_and_match_their_documentation() -> Result<()>
 async fn check_values(cluster: &Cluster, roles: &Roles) -> Result<()> {
     let leader = cluster.api(roles.leader)?;
     for _ in 0..5 {
-        let ended = leader
-            .run(&roles.session, &sql("rows=50"), TIME_LIMIT)
-            .await?;
-        assert_succeeded(&ended);
+        run_ok(leader, &roles.session, &sql("rows=50")).await?;
     }
     let sample = |text: &str, series: &str| -> Option<f64> {
         let line = text
@@ -203,21 +197,18 @@ async fn check_values(cluster: &Cluster, roles: &Roles) -> Result<()> {
     ] {
         assert_eq!(sample(text, series), Some(expected), "{series}");
     }
-    for (text, series) in [
-        (&at_owner, "libra_raft_term"),
-        (&at_owner, "libra_raft_fsync_seconds_count"),
-        (&at_owner, "libra_raft_fsync_seconds_sum"),
-        (
-            &at_owner,
-            "libra_spark_calls_total{call=\"ExecutePlan\",code=\"OK\"}",
-        ),
-        (&at_owner, "libra_results_written_bytes_total"),
-        (&at_owner, "libra_lease_remaining_seconds"),
-        (&at_owner, "process_resident_memory_bytes"),
-        (&at_owner, "libra_disk_free_bytes"),
+    for series in [
+        "libra_raft_term",
+        "libra_raft_fsync_seconds_count",
+        "libra_raft_fsync_seconds_sum",
+        "libra_spark_calls_total{call=\"ExecutePlan\",code=\"OK\"}",
+        "libra_results_written_bytes_total",
+        "libra_lease_remaining_seconds",
+        "process_resident_memory_bytes",
+        "libra_disk_free_bytes",
         (&at_owner, "libra_disk_total_bytes"),
     ] {
-        let value = sample(text, series).with_context(|| series.to_owned())?;
+        let value = sample(&at_owner, series).with_context(|| series.to_owned())?;
         ensure!(value > 0.0, "{series} {value}");
     }
     ensure!(at_leader.contains("libra_raft_member_lag_entries{node=\""));

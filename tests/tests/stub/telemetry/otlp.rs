@@ -4,7 +4,6 @@
 //! acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Result, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
@@ -16,6 +15,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
 use opentelemetry_proto::tonic::common::v1::{KeyValue, any_value};
 use opentelemetry_proto::tonic::trace::v1::Span;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
@@ -30,7 +30,7 @@ pub(super) struct SeenSpan {
     pub(super) parent_id: String,
     pub(super) name: String,
     /// Id of the node that exported the span. 0 = unknown.
-    pub(super) node: i64,
+    pub(super) node: u64,
     /// Nanoseconds since the Unix epoch.
     pub(super) start_ns: u64,
     /// Nanoseconds since the Unix epoch.
@@ -43,7 +43,7 @@ pub(super) struct SeenSpan {
 #[derive(Debug)]
 pub(super) struct Collector {
     endpoint: String,
-    spans: Arc<Mutex<Vec<SeenSpan>>>,
+    spans: watch::Sender<Vec<SeenSpan>>,
     server: JoinHandle<Result<(), tonic::transport::Error>>,
 }
 
@@ -55,8 +55,8 @@ impl Collector {
     pub(super) async fn start() -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let endpoint = format!("http://{}", listener.local_addr()?);
-        let spans = Arc::<Mutex<Vec<SeenSpan>>>::default();
-        let service = TraceServiceServer::new(SpanReceiver(Arc::clone(&spans)));
+        let spans = watch::Sender::new(Vec::new());
+        let service = TraceServiceServer::new(SpanReceiver(spans.clone()));
         let router = Server::builder().add_service(service);
         let server = tokio::spawn(router.serve_with_incoming(TcpIncoming::from(listener)));
         Ok(Self {
@@ -73,7 +73,7 @@ impl Collector {
 
     /// All spans so far.
     pub(super) fn spans(&self) -> Vec<SeenSpan> {
-        lock(&self.spans).clone()
+        self.spans.borrow().clone()
     }
 
     /// The spans of one trace, sorted by start time.
@@ -109,7 +109,7 @@ pub(super) fn connected(spans: &[SeenSpan], outside: &str) -> Result<()> {
     Ok(())
 }
 
-struct SpanReceiver(Arc<Mutex<Vec<SeenSpan>>>);
+struct SpanReceiver(watch::Sender<Vec<SeenSpan>>);
 
 #[tonic::async_trait]
 impl TraceService for SpanReceiver {
@@ -123,17 +123,13 @@ impl TraceService for SpanReceiver {
             let node = node.get("node").and_then(|node| node.parse().ok());
             let spans = of_resource.scope_spans.into_iter().flat_map(|s| s.spans);
             let seen = spans.map(|span| seen(span, node.unwrap_or_default()));
-            lock(&self.0).extend(seen);
+            self.0.send_modify(|all| all.extend(seen));
         }
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }
 
-fn lock(spans: &Mutex<Vec<SeenSpan>>) -> MutexGuard<'_, Vec<SeenSpan>> {
-    spans.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn seen(span: Span, node: i64) -> SeenSpan {
+fn seen(span: Span, node: u64) -> SeenSpan {
     SeenSpan {
         trace_id: hex(&span.trace_id),
         span_id: hex(&span.span_id),

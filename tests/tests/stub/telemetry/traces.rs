@@ -119,16 +119,15 @@ async fn one_statement_over_three_nodes_is_one_connected_tree() -> Result<()> {
         let found = spans.iter().find(|span| span.name == name);
         found.with_context(|| format!("no span {name}"))
     };
-    let node = |id: u64| i64::try_from(id).unwrap_or_default();
-    assert_eq!(of(route)?.node, node(roles.receiver));
+    assert_eq!(of(route)?.node, roles.receiver);
     assert_eq!(
         of(route)?.parent_id,
         CLIENT_SPAN_ID,
         "the client's span is the parent"
     );
-    assert_eq!(of("statement.grant")?.node, node(roles.leader));
+    assert_eq!(of("statement.grant")?.node, roles.leader);
     for name in ["statement.run", "spark.ExecutePlan", "statement.queue"] {
-        assert_eq!(of(name)?.node, node(roles.owner), "{name}");
+        assert_eq!(of(name)?.node, roles.owner, "{name}");
         let parent = &of(name)?.parent_id;
         assert_eq!(*parent, of("statement.submit")?.span_id, "{name}");
     }
@@ -170,8 +169,7 @@ async fn a_trace_goes_on_at_the_next_owner() -> Result<()> {
     let spans = collector.trace(TRACE_ID);
     let reattach = spans.iter().find(|span| span.name == wanted[0]);
     let reattach = reattach.context("no reattach")?;
-    let owner = i64::try_from(roles.owner)?;
-    ensure!(reattach.node != owner, "{reattach:?}");
+    ensure!(reattach.node != roles.owner, "{reattach:?}");
     Ok(())
 }
 
@@ -186,11 +184,14 @@ async fn clients_decide_on_sampling_and_a_dead_collector_blocks_nothing() -> Res
         .start()
         .await?;
     let roles = Roles::of(&cluster).await?;
-    for flags in ["00", "01"] {
+    let run = async |flags: &str| {
         let submitted = submit(&cluster, &roles, &sql("rows=3"), flags).await?;
         let statement: Statement = submitted.json(&[200, 202])?;
         assert_succeeded(&cluster.any()?.ended(&statement.job_id, TIME_LIMIT).await?);
-    }
+        anyhow::Ok(())
+    };
+    run("00").await?;
+    run("01").await?;
     // Each node exports its own spans, so those of the owner may arrive first.
     until_spans_named(&collector, &["statement.finish", "statement.submit"]).await?;
     let spans = collector.spans();
@@ -201,9 +202,7 @@ async fn clients_decide_on_sampling_and_a_dead_collector_blocks_nothing() -> Res
 
     drop(collector);
     for _ in 0..5 {
-        let submitted = submit(&cluster, &roles, &sql("rows=3"), "01").await?;
-        let statement: Statement = submitted.json(&[200, 202])?;
-        assert_succeeded(&cluster.any()?.ended(&statement.job_id, TIME_LIMIT).await?);
+        run("01").await?;
     }
 
     let status = cluster.terminate(roles.receiver).await?;

@@ -6,12 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use libra_proto::admin::admin_client::AdminClient;
 use libra_proto::admin::{CreateTokenRequest, RevokeTokenRequest};
-use libra_proto::spark::execute_plan_request::RequestOption;
-use libra_proto::spark::execute_plan_request::request_option;
 use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
-use libra_proto::spark::{
-    ExecutePlanRequest, Plan, ReattachOptions, Relation, Sql, plan, relation,
-};
 use libra_tests::harness::{Api, Certificates, Libra, until};
 use libra_tests::scene::TIME_LIMIT;
 use reqwest::Method;
@@ -21,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::{Request, thrift};
-use crate::support::Client;
+use crate::support::{Client, execute_request};
 
 /// 20 KiB, as long as the tokens of some identity providers. All ports must accept it.
 pub(crate) static BOOTSTRAP: LazyLock<String> = LazyLock::new(|| "x".repeat(20 << 10));
@@ -207,8 +202,10 @@ impl World {
         self.thrift_handles = [session, thrift::identifier(&operation)?];
 
         let mut spark = SparkConnectServiceClient::new(self.channels[1].clone());
-        let execute =
-            self.authorized(Caller::Expired, execute(CLIENT_SESSION, CLIENT_OPERATION))?;
+        let execute = self.authorized(
+            Caller::Expired,
+            execute_request(CLIENT_SESSION, CLIENT_OPERATION),
+        )?;
         let mut responses = spark.execute_plan(execute).await?.into_inner();
         while responses.message().await?.is_some() {}
         until("the token to expire", TIME_LIMIT, || async {
@@ -373,31 +370,6 @@ impl World {
         // The status is enough. The body may be an endless stream.
         let text = response.status().to_string();
         Ok(Answer { kind, text })
-    }
-}
-
-/// A query of a Spark Connect client, whose response can be read again.
-pub(crate) fn execute(session: &str, operation: &str) -> ExecutePlanRequest {
-    let sql = Sql {
-        query: "SELECT 1".to_owned(),
-        ..Sql::default()
-    };
-    let root = Relation {
-        rel_type: Some(relation::RelType::Sql(sql)),
-        ..Relation::default()
-    };
-    let reattachable = ReattachOptions { reattachable: true };
-    let reattachable = request_option::RequestOption::ReattachOptions(reattachable);
-    ExecutePlanRequest {
-        session_id: session.to_owned(),
-        operation_id: Some(operation.to_owned()).filter(|id| !id.is_empty()),
-        plan: Some(Plan {
-            op_type: Some(plan::OpType::Root(root)),
-        }),
-        request_options: vec![RequestOption {
-            request_option: Some(reattachable),
-        }],
-        ..ExecutePlanRequest::default()
     }
 }
 

@@ -8,8 +8,9 @@ use libra_proto::spark::{
 };
 use prost::Message;
 
-use super::callers::{CLIENT_OPERATION, CLIENT_SESSION, World, execute};
+use super::callers::{CLIENT_OPERATION, CLIENT_SESSION, World};
 use super::{Port, Request, Right, Row, flight, thrift};
+use crate::support::execute_request;
 
 //                         nobody, guesser, expired, revoked, viewer, bob, alice, admin, node
 /// Allowed without a credential.
@@ -352,7 +353,7 @@ fn connect() -> Vec<Row> {
         ("ReleaseExecute", OWN_OPERATION, ReleaseExecuteRequest {
             session_id, operation_id, ..ReleaseExecuteRequest::default()
         }.encode_to_vec()),
-        ("ExecutePlan", RUN, execute(new, "").encode_to_vec()),
+        ("ExecutePlan", RUN, execute_request(new, "").encode_to_vec()),
         ("AnalyzePlan", RUN, in_session(new)),
         ("Config", RUN, in_session(new)),
         ("AddArtifacts", RUN, in_session(new)),
