@@ -284,11 +284,11 @@ def events(nodes):
         return list(islice((it for it in node.call("WatchEvents", **fields) if it.HasField("event")), count))
 
     def summary(told):
-        return [(it.position, it.event.WhichOneof("kind")) for it in told]
+        return [(json_format.MessageToDict(it.position), it.event.WhichOneof("kind")) for it in told]
 
     first = summary(read(nodes[0], 30, oldest=True))
     assert {kind for _, kind in first} & {"leader_elected", "session_created"}, first
-    again = summary(read(nodes[1], 20, after=json_format.MessageToDict(first[9][0])))
+    again = summary(read(nodes[1], 20, after=first[9][0]))
     assert again == first[10:], "another node goes on where the first one was left"
     [moved] = read(nodes[1], 1, oldest=True, session_id="bob", kinds=["EVENT_KIND_SESSION_MOVED"])
     assert moved.event.session_moved.session_id == "bob", moved

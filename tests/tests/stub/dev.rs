@@ -15,7 +15,7 @@ use libra_tests::harness::{
 use libra_tests::scene::{TIME_LIMIT, stub};
 use tempfile::TempDir;
 
-use crate::support::run_ok;
+use crate::support::{Client, run_ok};
 
 const CACHE_VARIABLE: &str = "LIBRA_CACHE_DIR";
 const NODES: u16 = 3;
@@ -249,9 +249,7 @@ async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_table
             "{ended:?}"
         );
         until("only a fixed server to be left", TIME_LIMIT * 2, || async {
-            let group =
-                reqwest::get(format!("{}/api/v1/server-groups/default", api.base())).await?;
-            let group: serde_json::Value = group.json().await?;
+            let group = Client::new(&api).get("server-groups/default").await?;
             if name == "elastic" {
                 let settings = &group["settings"];
                 assert!(

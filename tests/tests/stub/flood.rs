@@ -4,8 +4,8 @@ use anyhow::{Result, ensure};
 use libra_tests::flood::{Size, pause_pool, start};
 use libra_tests::harness::{Api, Libra, create_token, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub};
-use reqwest::Method;
-use serde_json::json;
+
+use crate::support::Client;
 
 const ADMIN: &str = "a-token-of-the-operators-choice";
 const STATEMENTS: usize = 15;
@@ -37,9 +37,11 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
     let _flood = start(&node, &flooding, &size).await?;
 
     let refused = until_some("the user to reach their share", TIME_LIMIT, || async {
-        let request = node.api.request(Method::GET, "me").bearer_auth(&flooding);
         // The node may close connections of this user, because there are too many.
-        let reply = node.api.send(request).await.ok();
+        let reply = Client::with_token(&node.api, &flooding)
+            .send("GET me")
+            .await
+            .ok();
         Ok(reply.filter(|reply| reply.status == 429))
     });
     let refused = refused.await?;
@@ -54,11 +56,10 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
     for _ in 0..STATEMENTS {
         // Each client has a connection of its own.
         let api = Api::new(node.api.base())?;
-        let request = api.request(Method::POST, "sessions/default/statements?wait=10");
-        let request = request
-            .bearer_auth(&other)
-            .json(&json!({"code": "SELECT 1"}));
-        api.send(request).await?.expect(&[200])?;
+        let submit = r#"POST sessions/default/statements?wait=10 {"code": "SELECT 1"}"#;
+        Client::with_token(&api, &other)
+            .answers(submit, 200, "")
+            .await?;
         api.get("/actuator/health/liveness").await?.expect(&[200])?;
     }
     Ok(())

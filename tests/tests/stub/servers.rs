@@ -153,14 +153,8 @@ async fn a_pool_runs_on_the_addresses_of_its_group_with_its_sharing_level() -> R
         ("default", "default", &first),
         ("low-priority", "default.etl@anonymous", &second),
     ] {
-        let ended = node
-            .api
-            .run("default", &Submit::sql("SELECT 1").pool(pool), TIME_LIMIT)
-            .await?;
-        assert_eq!(
-            (ended.state, ended.session_id.as_str()),
-            (State::Succeeded, session)
-        );
+        let ended = run_ok(&node.api, "default", &Submit::sql("SELECT 1").pool(pool)).await?;
+        assert_eq!(ended.session_id, session);
         assert_eq!(node.api.server_of(session).await?["id"], *address);
     }
     let refused = admin(&node, &format!("servers add {second}"), 2).await?;
@@ -366,7 +360,10 @@ async fn a_pool_with_max_running_1_runs_one_statement_on_two_spark_servers() -> 
         open_on(api, session, server).await?;
         until_running(api, session, 1).await?;
     }
-    Client::new(api).json(r#"PUT pools/one {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 1}"#).await?;
+    let pool = r#"{"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "maxRunning": 1}"#;
+    Client::new(api)
+        .json(&format!("PUT pools/one {pool}"))
+        .await?;
 
     let mut jobs = Vec::new();
     for (n, session) in ["a", "a", "a", "b", "b"].into_iter().enumerate() {

@@ -5,9 +5,8 @@ use libra_tests::harness::{Libra, Statement, Submit, libra, until, until_some};
 use libra_tests::scene::{TIME_LIMIT, succeeded};
 use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
-use reqwest::Method;
 
-use crate::support::{Admin, run_ok, scrape, until_logged};
+use crate::support::{Admin, Client, run_ok, scrape, until_logged};
 
 /// What `doctor` prints, on one line.
 async fn doctor(node: &Libra) -> Result<String> {
@@ -62,9 +61,8 @@ async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> 
     assert_eq!(refusal.code, "spark-unusable");
     ensure!(refusal.detail.contains(WHY), "{refusal:?}");
     // A request with a key may be a repetition, so it is accepted.
-    let keyed = api.request(Method::POST, "sessions/default/statements?wait=0");
-    let keyed = keyed.header("Idempotency-Key", "1").json(&select);
-    let queued: Statement = api.send(keyed).await?.json(&[202])?;
+    let keyed = r#"POST sessions/default/statements?wait=0 idempotency-key:1 {"code": "SELECT 1"}"#;
+    let queued: Statement = Client::new(api).send(keyed).await?.json(&[202])?;
     let waiting_for = queued.waiting_for.context("it waits for nothing")?;
     ensure!(waiting_for.message.is_some_and(|it| it.contains(WHY)));
     let said = doctor(&node).await?;

@@ -30,7 +30,7 @@ async fn prints_tables_json_and_yaml_and_watches() -> Result<()> {
         plain.out
     );
 
-    let json = admin.run("pools list -o json").await?.json()?;
+    let json = admin.json("pools list").await?;
     assert_eq!(json["pools"][0]["name"], "default");
     assert_eq!(json["pools"][0]["minShare"], 2);
     assert_eq!(json["pools"][0]["maxRunning"], serde_json::Value::Null);
@@ -57,8 +57,7 @@ async fn prints_tables_json_and_yaml_and_watches() -> Result<()> {
         "1",
     ];
     let seen = libra_on_terminal(&watched, "q").await?.expect(0)?;
-    ensure!(seen.out.contains("q ends"), "{:?}", seen.out);
-    ensure!(seen.out.contains("high-priority"), "{:?}", seen.out);
+    assert_contains(&seen.out, &["q ends", "high-priority"]);
     ensure!(
         seen.out.ends_with("\u{1b}[?1049l"),
         "the terminal is left as it was: {:?}",

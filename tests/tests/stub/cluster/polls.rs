@@ -60,11 +60,9 @@ async fn every_node_streams_the_events_of_a_statement_and_resumes_anothers_strea
     let running = api.submit("default", &sql("delay_ms=5000")).await?;
     until_running(&stub, &running).await?;
     let path = format!("sessions/default/statements/{}/events", running.job_id);
-    let streams = cluster.ids().into_iter().map(|id| {
-        let (api, path) = (cluster.api(id).cloned(), path.clone());
-        async move { Ok::<_, anyhow::Error>(events(&api?.get(&path).await?)) }
-    });
-    let streams = try_join_all(streams).await?;
+    let apis = cluster.apis();
+    let replies = try_join_all(apis.iter().map(|api| api.get(&path))).await?;
+    let streams: Vec<_> = replies.iter().map(events).collect();
     for (id, stream) in cluster.ids().into_iter().zip(&streams) {
         let names: Vec<_> = stream.iter().map(|(name, _)| name.as_str()).collect();
         ensure!(names.contains(&"progress"), "node {id}: {names:?}");

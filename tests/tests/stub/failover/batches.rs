@@ -12,6 +12,8 @@ use libra_tests::stub::master::StubMaster;
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::support::Client;
+
 /// Sends a report of a driver to the running nodes in turn, until one answers.
 async fn report(cluster: &Cluster, batch: &str, secret: &str, report: &Value) -> Result<Value> {
     let path = format!("/spark/batches/{batch}");
@@ -62,17 +64,15 @@ async fn replace_leader(cluster: &mut Cluster) -> Result<()> {
     cluster.spawn(leader)
 }
 
-async fn submit(cluster: &Cluster, key: &str) -> Result<String> {
-    let body = json!({ "file": "/job.py", "args": ["1"] });
+/// Submits the batch, always with the same `Idempotency-Key`. Returns its id.
+async fn submit(cluster: &Cluster) -> Result<String> {
+    let line = r#"POST batches idempotency-key:key {"file": "/job.py", "args": ["1"]}"#;
     until_some("a batch to be accepted", TIME_LIMIT, || async {
-        let api = cluster.any()?;
-        let request = api.request(Method::POST, "/api/v1/batches").json(&body);
-        let request = request.header("idempotency-key", key);
-        let Ok(reply) = api.send(request).await else {
-            return Ok(None);
-        };
-        let batch = reply.json::<Value>(&[201]).ok();
-        Ok(batch.and_then(|batch| batch["batchId"].as_str().map(str::to_owned)))
+        let batch = Client::new(cluster.any()?)
+            .json(line)
+            .await
+            .unwrap_or_default();
+        Ok(batch["batchId"].as_str().map(str::to_owned))
     })
     .await
 }
@@ -89,10 +89,10 @@ async fn one_driver_is_admitted_though_the_leader_dies_between_all_steps() -> Re
         .set("spark.launch.config.spark.master.rest.port", master.port())
         .start()
         .await?;
-    let batch = submit(&cluster, "key").await?;
+    let batch = submit(&cluster).await?;
     replace_leader(&mut cluster).await?;
     ensure!(
-        submit(&cluster, "key").await? == batch,
+        submit(&cluster).await? == batch,
         "the repeated request made another batch"
     );
     let first = until_some("a launch", TIME_LIMIT, last_secret).await?;

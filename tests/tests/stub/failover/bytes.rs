@@ -5,7 +5,8 @@ use bytes::Bytes;
 use libra_tests::harness::{Cluster, Submit, bytes_below, until};
 
 use super::{
-    Role, TIME_LIMIT, nothing_ran_twice, session_and_victim, sql, stub, succeeded, three_nodes,
+    Role, TIME_LIMIT, nothing_ran_twice, session_and_victim, sql, stub, three_nodes,
+    until_succeeded,
 };
 use crate::support::{run_ok, until_ready};
 
@@ -62,16 +63,11 @@ async fn a_result_is_whole_though_its_writer_died_in_mid_stream() -> Result<()> 
         "killed too late: {part} bytes were there"
     );
 
-    for id in cluster.running() {
-        let api = cluster.api(id)?;
-        succeeded(&api.ended(&job, TIME_LIMIT).await?)?;
-        ensure!(api.arrow(&job).await? == wanted, "other bytes at node {id}");
-    }
+    until_succeeded(&cluster, &cluster.running(), &job).await?;
+    let results = [(job, wanted)];
+    check_results(&cluster, &results).await?;
     cluster.restart(victim).await?;
-    ensure!(
-        cluster.api(victim)?.arrow(&job).await? == wanted,
-        "other bytes"
-    );
+    check_results(&cluster, &results).await?;
     nothing_ran_twice(&stub).await
 }
 
@@ -84,18 +80,15 @@ async fn a_lost_replica_of_a_result_is_replaced() -> Result<()> {
         let results = cluster.node(id)?.data_dir().join("results");
         Ok(bytes_below(&results) > MEDIUM_BYTES)
     };
-    let holders: Vec<_> = cluster
+    let (holders, spare): (Vec<_>, Vec<_>) = cluster
         .ids()
         .into_iter()
-        .filter(|id| holds(&cluster, *id).unwrap_or(false))
-        .collect();
+        .partition(|id| holds(&cluster, *id).unwrap_or(false));
     ensure!(holders.len() == 2, "held by {holders:?}");
-    let spare = cluster.ids().into_iter().find(|id| !holders.contains(id));
-    let spare = spare.unwrap_or_default();
     // One holder of the result dies, so another node gets a copy.
     cluster.kill9(holders[0])?;
     until("a new copy", TIME_LIMIT, || async {
-        holds(&cluster, spare)
+        holds(&cluster, spare[0])
     })
     .await?;
     cluster.restart(holders[0]).await?;

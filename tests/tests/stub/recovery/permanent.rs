@@ -10,9 +10,10 @@ use libra_tests::stub::server::StubSpark;
 use tonic::Code;
 
 use super::{
-    TIME_LIMIT, error_class, outcome, run_count, run_directive, start, submit_directive, until,
-    until_ended, until_running,
+    TIME_LIMIT, error_class, outcome, run_count, run_directive, sql, start, submit_directive,
+    until, until_ended, until_running,
 };
+use crate::support::assert_contains;
 
 /// Time limit until a statement with a permanent fault fails. Retries would take longer.
 const MAX_FAILURE_DELAY: Duration = Duration::from_secs(10);
@@ -43,11 +44,8 @@ async fn a_cell_larger_than_a_message_is_a_result_like_any_other() -> Result<()>
     let (stub, libra) = small_messages(Profile::Spark43).await?;
     for cut_after in [3, 4] {
         stub.faults().add(Fault {
-            method: Method::ExecutePlan,
-            delay_ms: 0,
-            lose: Lose::Nothing,
             cut_after: Some(cut_after),
-            times: 1,
+            ..Fault::losing(Method::ExecutePlan, Lose::Nothing, 1)
         });
         let statement = run_directive(&libra, "rows=3 row_bytes=5000000 batch_rows=1").await?;
         assert_eq!(run_count(&stub, &statement.code), 1);
@@ -62,15 +60,19 @@ async fn a_cell_larger_than_a_message_is_a_result_like_any_other() -> Result<()>
 async fn a_message_over_the_limit_fails_with_size_and_limit() -> Result<()> {
     // Spark 4.0 cannot split a batch into several messages.
     let (_stub, libra) = small_messages(Profile::Spark40).await?;
-    let statement = submit_directive(&libra, "rows=1 row_bytes=2000000 delay_ms=10").await?;
     let failed = libra
         .api
-        .ended(&statement.job_id, MAX_FAILURE_DELAY)
+        .run(
+            "default",
+            &sql("rows=1 row_bytes=2000000 delay_ms=10"),
+            MAX_FAILURE_DELAY,
+        )
         .await?;
     assert_eq!(error_class(&failed), "LIBRA_RESULT_LOST");
-    let message = message(&failed);
-    assert!(message.contains("the limit is: 1048576 bytes"), "{message}");
-    assert!(message.contains("found 2000"), "{message}");
+    assert_contains(
+        message(&failed),
+        &["the limit is: 1048576 bytes", "found 2000"],
+    );
     // The only slot is free again.
     run_directive(&libra, "rows=1").await?;
     Ok(())
@@ -90,15 +92,13 @@ async fn refused_credentials_fail_with_their_reason() -> Result<()> {
             Lose::Refused(code as i32),
             u32::MAX,
         ));
-        let statement = submit_directive(&libra, "rows=1").await?;
         let failed = libra
             .api
-            .ended(&statement.job_id, MAX_FAILURE_DELAY)
+            .run("default", &sql("rows=1"), MAX_FAILURE_DELAY)
             .await?;
         assert_eq!(error_class(&failed), "LIBRA_SPARK_UNREACHABLE", "{code:?}");
-        let message = message(&failed);
-        assert!(message.contains("refused by a proxy"), "{message}");
-        assert_eq!(run_count(&stub, &statement.code), 0);
+        assert_contains(message(&failed), &["refused by a proxy"]);
+        assert_eq!(run_count(&stub, &failed.code), 0);
         stub.faults().clear();
     }
     run_directive(&libra, "rows=1").await?;

@@ -8,7 +8,7 @@ use libra_tests::stub::engine::Settings;
 use libra_tests::stub::server::StubSpark;
 
 use super::{FAILPOINTS, TIME_LIMIT, sql, until_dead};
-use crate::support::run_ok;
+use crate::support::{run_ok, until_logged};
 
 /// Process ids of the coordinators that use this data directory.
 fn coordinator_pids(libra: &Libra) -> Result<Vec<u32>> {
@@ -86,10 +86,5 @@ async fn libra_serve_starts_the_coordinator_again_after_a_panic_of_a_background_
     let libra = Libra::on(&stub.connection_string()).watchdog(true);
     let mut libra = libra.env(FAILPOINTS, "session-moves=panic").prepare()?;
     libra.spawn()?;
-    until("a second start", TIME_LIMIT, || async {
-        Ok(libra
-            .log()?
-            .contains("the coordinator has crashed; restarting it"))
-    })
-    .await
+    until_logged(&libra, "the coordinator has crashed; restarting it").await
 }

@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Cluster, State, Submit, until};
-use reqwest::Method;
 use serde_json::json;
 
 use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
-use crate::support::{run_ok, scrape};
+use crate::support::{Client, run_ok, scrape};
 
 /// A metric: its type and its labels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -118,8 +117,11 @@ async fn run_workload(
     assert_succeeded(&api.ended(&long.job_id, TIME_LIMIT).await?);
     for n in 0..40 {
         let session = json!({"sessionId": format!("secret-session-{n}"), "user": "secret-user"});
-        let made = api.request(Method::POST, "sessions").json(&session);
-        if api.send(made).await?.status == 429 {
+        if Client::new(&api)
+            .status(&format!("POST sessions {session}"))
+            .await?
+            == 429
+        {
             return cluster.restart(roles.owner).await;
         }
     }
@@ -206,7 +208,7 @@ async fn check_values(cluster: &Cluster, roles: &Roles) -> Result<()> {
         "libra_lease_remaining_seconds",
         "process_resident_memory_bytes",
         "libra_disk_free_bytes",
-        (&at_owner, "libra_disk_total_bytes"),
+        "libra_disk_total_bytes",
     ] {
         let value = sample(&at_owner, series).with_context(|| series.to_owned())?;
         ensure!(value > 0.0, "{series} {value}");

@@ -46,13 +46,11 @@ async fn until_spans_named(collector: &Collector, wanted: &[&str]) -> Result<Vec
 /// Waits until all spans have a parent. A parent may arrive later than its children, from another node or in
 /// another batch.
 async fn until_connected(collector: &Collector) -> Result<()> {
+    let check = || connected(&collector.trace(TRACE_ID), CLIENT_SPAN_ID);
     let whole = until("the trace to be one tree", TIME_LIMIT, || async {
-        Ok(connected(&collector.trace(TRACE_ID), CLIENT_SPAN_ID).is_ok())
+        Ok(check().is_ok())
     });
-    match whole.await {
-        Ok(()) => Ok(()),
-        Err(_) => connected(&collector.trace(TRACE_ID), CLIENT_SPAN_ID),
-    }
+    whole.await.or_else(|_| check())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
