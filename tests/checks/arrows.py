@@ -112,7 +112,6 @@ PURE = [
     "tests/src/evidence/injections.rs",
     "tests/src/figures.rs",
     "tests/src/report.rs",
-    "tests/whitebox/src/bench/failover/table.rs",
 ]
 SAYS_PURE = re.compile(r"^//!.*\bPURE\b", re.M)
 IMPURE = re.compile(

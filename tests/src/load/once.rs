@@ -34,6 +34,8 @@ const ROWS: u64 = 20;
 pub struct Tally {
     /// Number of requests. Retries do not count.
     pub requests: usize,
+    /// Number of retried requests.
+    pub retried: usize,
     /// Errors of requests that failed twice. Only the first are kept.
     pub failed: Vec<String>,
     /// Number of requests that failed twice.
@@ -214,7 +216,8 @@ impl Client {
     ) -> Result<Reply> {
         locked(&self.tally).requests += 1;
         let mut why = Vec::new();
-        for _ in 0..2 {
+        for attempt in 0..2 {
+            locked(&self.tally).retried += attempt;
             let api = self.targets.next();
             let pause = match api.send(request(&api).timeout(self.patience)).await {
                 Ok(reply) if !is_refusal(&reply) => return Ok(reply),
