@@ -5,7 +5,10 @@
 
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray};
+use arrow_array::{
+    ArrayRef, BooleanArray, Int32Array, Int64Array, NullArray, RecordBatch, RecordBatchOptions,
+    StringArray,
+};
 use arrow_ipc::writer::StreamWriter;
 use arrow_schema::{ArrowError, Field, Schema};
 use bytes::Bytes;
@@ -20,6 +23,10 @@ pub enum Content {
     Long(i64),
     /// The same STRING in every row.
     Text(String),
+    /// The same BOOLEAN in every row.
+    Boolean(bool),
+    /// NULL, of type VOID.
+    Null,
     /// BIGINT: `start + step * row`.
     Sequence {
         /// Value of row 0.
@@ -81,7 +88,7 @@ impl Table {
             .map(|column| spark::data_type::StructField {
                 name: column.name.clone(),
                 data_type: column.content.spark_type().to_nested(),
-                nullable: false,
+                nullable: column.content == Content::Null,
                 metadata: None,
             })
             .collect();
@@ -100,7 +107,11 @@ impl Table {
         let (mut fields, mut arrays) = (Vec::new(), Vec::new());
         for column in &self.columns {
             let array = column.content.array(start, rows);
-            fields.push(Field::new(&column.name, array.data_type().clone(), false));
+            fields.push(Field::new(
+                &column.name,
+                array.data_type().clone(),
+                column.content == Content::Null,
+            ));
             arrays.push(array);
         }
         let schema = Arc::new(Schema::new(fields));
@@ -115,10 +126,12 @@ impl Table {
 
 impl Content {
     fn spark_type(&self) -> spark::DataType {
-        use spark::data_type::{Integer, Kind, Long, String as Text};
+        use spark::data_type::{Boolean, Integer, Kind, Long, Null, String as Text};
         let kind = match self {
             Self::Int(_) => Kind::Integer(Integer {}),
             Self::Long(_) | Self::Sequence { .. } => Kind::Long(Long {}),
+            Self::Boolean(_) => Kind::Boolean(Boolean {}),
+            Self::Null => Kind::Null(Null {}),
             Self::Text(_) => Kind::String(Text {
                 collation: String::new(),
             }),
@@ -134,6 +147,8 @@ impl Content {
             Self::Text(value) => Arc::new(StringArray::from_iter_values(std::iter::repeat_n(
                 value, count,
             ))),
+            Self::Boolean(value) => Arc::new(BooleanArray::from(vec![*value; count])),
+            Self::Null => Arc::new(NullArray::new(count)),
             Self::Sequence { start: first, step } => {
                 let row = |row: u64| {
                     let row = i64::try_from(row).unwrap_or(i64::MAX);

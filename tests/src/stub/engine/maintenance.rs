@@ -31,7 +31,7 @@ impl Engine {
             self.agenda.pop_first();
             match event {
                 ScheduledEvent::OperationStarts(no) => self.operation_starts(at, no),
-                ScheduledEvent::CommandCommits(no) => self.command_commits(at, no),
+                ScheduledEvent::CommandCommits(no) => self.command_commits(no),
                 ScheduledEvent::OperationEnds(no) => self.operation_ends(at, no),
                 ScheduledEvent::StreamEnds(id) => self.stream_ends(at, id),
                 ScheduledEvent::Maintenance => self.maintain(at),
@@ -73,7 +73,7 @@ impl Engine {
     }
 
     /// Writes the rows. They stay, even if the operation fails later.
-    fn command_commits(&mut self, now: Millis, no: OperationNo) {
+    fn command_commits(&mut self, no: OperationNo) {
         let Some(operation) = self.operations.get(&no) else {
             return;
         };
