@@ -264,6 +264,8 @@ def an_old_page_loads_anew(page, given):
     editor, tokens = given["nodes"][0] + "/sql", given["tokens"]
     sign_in(page, editor, tokens["ann"])
     page.get_by_role("textbox", name="SQL").fill("SELECT 1")
+    # The editor saves its text once more while the page unloads, as after a late click.
+    page.locator("#code").evaluate("it => addEventListener('pagehide', () => it.form.dispatchEvent(new Event('change')))")
     other = page.context.new_page()
     other.goto(editor)
     other.get_by_role("button", name="Log out").click()
@@ -272,6 +274,8 @@ def an_old_page_loads_anew(page, given):
     expect(page.locator(".who")).to_contain_text("bob")
     statements = page.request.get(given["nodes"][0] + "/api/v1/statements").json()["statements"]
     assert not statements, "what ann has typed does not run as bob"
+    page.wait_for_load_state()
+    expect(page.get_by_role("textbox", name="SQL")).to_have_value("")
 
 
 def sparks_own_page(page, given):

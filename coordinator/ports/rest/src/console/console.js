@@ -317,6 +317,8 @@ function typedText() {
 
 function keepTyped() {
   try {
+    // An event can still come after a logout has cleared the storage. Text without its user would go to the next one.
+    sessionStorage.setItem('user', root.dataset.user);
     sessionStorage.setItem(here(), JSON.stringify(typedText()));
   } catch {
     // Longer than browsers keep.
