@@ -31,7 +31,7 @@ impl ClusterService {
     pub async fn watch_events(
         &self,
         caller: &Caller,
-        filter: WatchEventsRequest,
+        mut filter: WatchEventsRequest,
     ) -> Result<EventReader, ServiceError> {
         caller.may_observe()?;
         let held = self
@@ -39,6 +39,13 @@ impl ClusterService {
             .holder(caller.identity())
             .hold(Limit::Streams, 1)?;
         self.core.catch_up(caller).await?;
+        if let Ok(name) = filter.session_id.parse() {
+            let id = self.statements.sessions.resolve_session(caller, &name);
+            // Events outlive their session. Then only its whole id selects them.
+            if self.core.view(|registry| registry.session(&id).is_some()) {
+                filter.session_id = id.to_string();
+            }
+        }
         let events = self.core.registry.handle.events();
         let position = match filter.begin {
             Some(Begin::After(position)) => position,

@@ -188,7 +188,7 @@ impl StatementService {
 
     /// Replaces the session's name in the filter by the registry's id. Fails if there is no such session, or if the
     /// caller may not see it.
-    fn with_session_id(
+    pub(super) fn with_session_id(
         &self,
         caller: &Caller,
         filter: &StatementFilter,

@@ -172,7 +172,7 @@ impl StatementService {
     /// the selected statements, and how many more match.
     ///
     /// # Errors
-    /// When a statement that the filter names by id does not exist, or there is no leader.
+    /// When a statement or the session that the filter names does not exist, or there is no leader.
     pub async fn cancel_statements(
         &self,
         caller: &Caller,
@@ -182,6 +182,7 @@ impl StatementService {
     ) -> Result<CancelStatementsResponse, ServiceError> {
         caller.may_run()?;
         self.core.catch_up(caller).await?;
+        let filter = &self.with_session_id(caller, filter)?;
         let now_ms = self.core.now_ms();
         let may_cancel =
             |it: &StatementRecord| caller.owns(&it.user) && caller.may_continue(Some(it));

@@ -101,6 +101,29 @@ async fn the_bootstrap_token_ends_for_good_when_an_administrator_has_a_token() -
     assert_invalid(BOOTSTRAP).await
 }
 
+#[tokio::test]
+async fn admin_commands_resolve_a_session_name_to_the_callers_session() -> Result<()> {
+    let [authentication, bootstrap] = TOKENS;
+    let isolated = ("libra.session.mode", "ISOLATED");
+    let (_spark, node) = one_node(&[authentication, bootstrap, isolated]).await?;
+    let ann = token(&node, "ann --role admin").await?;
+    let admin = Admin::with_token(&node, &ann);
+    admin.script("$ pools pause default").await?;
+    let client = Client::with_token(&node.api, &ann);
+    client.json(r#"POST sessions {"sessionId": "etl"}"#).await?;
+    client
+        .json(r#"POST sessions/etl/statements?wait=0 {"code": "SELECT 1"}"#)
+        .await?;
+    admin
+        .script(
+            "$ statements cancel --session etl --yes
+               job-1
+             $ events --session etl
+               job-1",
+        )
+        .await
+}
+
 async fn until_accepted(api: &Api, token: &str) -> Result<()> {
     until("the token to count", TIME_LIMIT, || async {
         Ok(Client::with_token(api, token).status("GET me").await? == 200)
