@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use libra_proto::registry::{Mode, SchedulingMode};
 use libra_proto::types::NodeId;
 use proptest::prelude::*;
 
@@ -98,16 +99,60 @@ spark:
 }
 
 #[test]
-fn defaults_are_read_in_their_units() {
-    // `reference.rs` compares the texts of all defaults with `deploy/application.yml`.
+fn the_defaults_are_those_of_the_api_contract() {
     let c = Config::default();
+    assert_eq!(c.node.id, NodeId(1));
+    assert_eq!(c.node.data_dir, Path::new("./data"));
+    assert_eq!(public(&c, Port::Http), "127.0.0.1:8080");
+    assert_eq!(public(&c, Port::Grpc), "127.0.0.1:9090");
+    assert_eq!(
+        (c.cluster.name.as_str(), c.cluster.peers.len()),
+        ("libra", 0)
+    );
     assert_eq!(c.cluster.heartbeat, Duration::from_millis(100));
     assert_eq!(election(&c), "300ms-600ms");
     assert_eq!(c.cluster.lease, Duration::from_millis(1200));
+    assert_eq!((c.session.mode, c.session.max_sessions), (Mode::Shared, 10));
     assert_eq!(c.session.idle_timeout, Some(Duration::from_secs(1800)));
+    assert_eq!((c.scheduler.slots, c.scheduler.max_queued), (10, 10_000));
+    assert_eq!(
+        (c.results.max_rows, c.results.max_bytes),
+        (1_000_000, 1 << 30)
+    );
     assert_eq!(c.results.retention, Duration::from_secs(86_400));
-    assert_eq!(c.results.max_bytes, 1 << 30);
-    assert_eq!(c.pools, default_pools());
+    assert_eq!(
+        (c.results.retention_statements, c.results.replicas),
+        (100_000, 2)
+    );
+    assert_eq!(
+        (c.limits.body_bytes, c.limits.code_bytes),
+        (8 << 20, 4 << 20)
+    );
+    assert_eq!(c.limits.queued_bytes, 256 << 20);
+    assert_eq!(remote(&c), "sc://127.0.0.1:15002");
+    assert_eq!(c.spark.scheduler_mode, SchedulingMode::Fair);
+    assert_eq!((c.spark.allocation_file, c.spark.conf.len()), (None, 0));
+    assert_eq!(c.http.cors_origins, [""; 0]);
+    assert_eq!(c.log.format, LogFormat::Text);
+    let pools: Vec<_> = c
+        .pools
+        .iter()
+        .map(|p| (p.name.as_str(), p.weight, p.min_share))
+        .collect();
+    assert_eq!(
+        pools,
+        [
+            ("default", 1, 2),
+            ("high-priority", 3, 4),
+            ("low-priority", 1, 1),
+            ("interactive", 2, 2)
+        ]
+    );
+    assert!(
+        c.pools
+            .iter()
+            .all(|p| p.scheduling_mode() == SchedulingMode::Fair)
+    );
 }
 
 #[test]
