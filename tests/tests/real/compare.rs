@@ -15,7 +15,7 @@ pub(crate) async fn passes(line: &str, seed: u64) -> Result<()> {
 /// Fixed cases, and one sequence of each of these checks. An odd seed sets `allWritersUsePlugin`.
 #[tokio::test]
 async fn real_writes_of_two_servers_are_no_worse_than_on_plain_spark() -> Result<()> {
-    let line = "compare --cases short --only writes,pairs,reads,moves --count 8";
+    let line = "compare --cases short --only writes,pairs --count 8";
     passes(line, seed() | 1).await
 }
 

@@ -42,8 +42,6 @@ class Tour:
     def check(self, name):
         """Notes the faults of the open page, so that one run shows those of all pages."""
         page = self.page
-        if self.given["audited"] and name not in self.given["audited"]:
-            return
         page.evaluate(Axe().axe_script)
         for screen, size in reversed(SCREENS.items()):
             page.set_viewport_size(size)

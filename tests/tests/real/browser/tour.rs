@@ -23,22 +23,7 @@ const USERS: [(&str, &str, u64); 5] = [
 ];
 
 #[tokio::test]
-async fn real_all_pages_load_and_show_the_state_of_the_cluster() -> Result<()> {
-    tour(Some(&[
-        "usage-of-last-week",
-        "overview-without-spark",
-        "login",
-    ]))
-    .await
-}
-
-#[tokio::test]
-async fn long_real_all_pages_are_accessible_in_both_themes_and_widths() -> Result<()> {
-    tour(None).await
-}
-
-/// Visits all pages. An audit of accessibility takes seconds, so `audited` can limit it to some pages.
-async fn tour(audited: Option<&[&str]>) -> Result<()> {
+async fn long_real_all_pages_are_accessible_and_show_the_state_of_the_cluster() -> Result<()> {
     let spark = SparkServer::builder()
         .cores(4)
         .with_plugin()
@@ -64,7 +49,6 @@ async fn tour(audited: Option<&[&str]>) -> Result<()> {
     .await?;
     let given = json!({
         "nodes": [node.api.base()], "tokens": tokens, "libra": libra_binary()?, "grpc": node.grpc(), "spark": spark.pid(),
-        "audited": audited,
     });
     browse_within(Duration::from_secs(1_000), "tour", "all_pages", given).await
 }

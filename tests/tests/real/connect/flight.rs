@@ -92,7 +92,7 @@ async fn long_real_flight_reads_five_million_rows_and_the_coordinator_does_not_g
 }
 
 #[tokio::test]
-async fn real_flight_serves_databases_and_data_frames() -> Result<()> {
+async fn long_real_flight_serves_databases_and_data_frames() -> Result<()> {
     let (_, libra) = coordinator().await?;
     let marker = Marker::new();
     let table = format!("flight_{marker}");

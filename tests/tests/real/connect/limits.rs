@@ -70,7 +70,7 @@ async fn check_ports(
 }
 
 #[tokio::test]
-async fn real_a_statement_over_a_limit_fails_on_every_port() -> Result<()> {
+async fn long_real_a_statement_over_a_limit_fails_on_every_port() -> Result<()> {
     let (spark, libra) = coordinator().await?;
     let api = &libra.api;
     let of_another_pool = occupy_slot(api).await?;
