@@ -83,5 +83,14 @@ mod tests {
             let written = text(|out| write_string(out, &value));
             prop_assert!(serde_json::from_str::<String>(&written).is_ok());
         }
+
+        #[test]
+        fn floats_read_back(double: f64, float: f32) {
+            prop_assume!(double.is_finite() && float.is_finite());
+            let written = text(|out| write_float(out, double, "\""));
+            prop_assert_eq!(written.parse::<f64>().unwrap().to_bits(), double.to_bits());
+            let written = text(|out| write_float(out, float, "\""));
+            prop_assert_eq!(written.parse::<f32>().unwrap().to_bits(), float.to_bits());
+        }
     }
 }
