@@ -68,6 +68,8 @@ fn write_clock(out: &mut Vec<u8>, nanos: i64) {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
     use crate::testing::text;
 
@@ -114,6 +116,45 @@ mod tests {
                 text(|out| write_calendar(out, months, days, nanos)),
                 expected
             );
+        }
+    }
+
+    /// Parses a duration. Returns its months and its microseconds.
+    fn read(text: &str) -> (i64, i128) {
+        let (mut months, mut micros, mut clock) = (0, 0, false);
+        let mut number = String::new();
+        for letter in text.strip_prefix('P').unwrap().chars() {
+            let value = |scale: i128| {
+                let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
+                let sign = if number.starts_with('-') { -1 } else { 1 };
+                let digits = format!("{fraction:0<6}").parse::<i128>().unwrap();
+                whole.parse::<i128>().unwrap() * scale + sign * digits * scale / 1_000_000
+            };
+            match (letter, clock) {
+                ('T', false) => clock = true,
+                ('Y', false) => months += value(12),
+                ('M', false) => months += value(1),
+                ('D', false) => micros += value(86_400_000_000),
+                ('H', true) => micros += value(3_600_000_000),
+                ('M', true) => micros += value(60_000_000),
+                ('S', true) => micros += value(1_000_000),
+                _ => {
+                    number.push(letter);
+                    continue;
+                }
+            }
+            number.clear();
+        }
+        (i64::try_from(months).unwrap(), micros)
+    }
+
+    proptest! {
+        #[test]
+        fn read_back(months: i32, micros: i64) {
+            let written = text(|out| write_months(out, months));
+            prop_assert_eq!(read(&written), (i64::from(months), 0));
+            let written = text(|out| write_micros(out, micros));
+            prop_assert_eq!(read(&written), (0, i128::from(micros)));
         }
     }
 }
