@@ -18,6 +18,8 @@ class Seen:
 
     outcome: object
     files: list
+    # Whether the step's error names a folder that has only the temporary files of a failed write.
+    is_blocked_by_leftovers: bool = dataclasses.field(default=False, compare=False)
 
 
 def draw_settings(dice, settings, user="spark"):
@@ -59,6 +61,16 @@ def user_files(schema):
     return [name for name in schema.files() if not re.search("/(_temporary|delta[12])/", name)]
 
 
+def is_blocked_by_leftovers(schema, outcome):
+    """A task of a failed write can create `_temporary` again after Spark has removed it. Timing decides that, not the seed."""
+    is_blocked = re.search("LOCATION_ALREADY_EXISTS|non-empty directory", getattr(outcome, "message", ""))
+    folder = is_blocked and re.search(r"(schemas|folders)/SCHEMA/[^' ]+", outcome.message)
+    if not folder:
+        return False
+    below = [name.removeprefix(f"{folder[0]}/") for name in schema.files() if name.startswith(f"{folder[0]}/")]
+    return {name.split("/")[0] for name in below if name} == {"_temporary"}
+
+
 def play(schema, steps, names):
     seen = []
     for step in steps:
@@ -66,7 +78,7 @@ def play(schema, steps, names):
         if step.code == CATALOG and isinstance(outcome, list):
             # Plain Spark names the user of its process.
             outcome = [re.sub(r"Owner: \w+", "Owner: *", row) for row in outcome]
-        seen.append(Seen(outcome, user_files(schema)))
+        seen.append(Seen(outcome, user_files(schema), is_blocked_by_leftovers(schema, outcome)))
     return seen
 
 
@@ -101,6 +113,8 @@ def has_only_more_rows(libra, plain, before):
 
 
 def known_difference(step, plain, libra, files_before):
+    if plain.is_blocked_by_leftovers:
+        return "A failed write changes no files"
     is_missed = isinstance(plain.outcome, Failure) and plain.outcome.condition == "FAILED_READ_FILE.FILE_NOT_EXIST"
     # Plain Spark lists the partitions of a table only after it has deleted them, and then finds no rows.
     reads_table = "ORDER BY id LIMIT" in step.code and not isinstance(plain.outcome, Failure)
