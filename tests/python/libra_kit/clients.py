@@ -155,5 +155,8 @@ class JdbcShell:
 def spark_session(url):
     """A new session of PySpark. PySpark is imported only here, because that takes seconds."""
     from pyspark.sql import SparkSession
+    from pyspark.sql.connect import session
 
+    # The client of PySpark 4.1 has hung in this finalizer. The server does not need it.
+    session.SparkSession.__del__ = lambda _: None
     return SparkSession.builder.remote(url).create()

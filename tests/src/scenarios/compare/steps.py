@@ -16,7 +16,6 @@ import pyarrow.fs
 from libra_kit import spark_session
 from pyspark.errors import PySparkException
 from pyspark.sql.connect import functions
-from pyspark.sql.connect.session import SparkSession
 
 DOCUMENT = Path(__file__).resolve().parents[4] / "deploy/docs/differences.md"
 MAX_KNOWN_DIFFERENCES = 10
@@ -26,8 +25,6 @@ assert 0 < len(KNOWN) <= MAX_KNOWN_DIFFERENCES, f"{DOCUMENT} has {len(KNOWN)} en
 # The outcome of a step that reads Parquet or ORC as text. The bytes of such files differ from run to run.
 BINARY_AS_TEXT = ["a binary file, read as text"]
 IN_COMMIT = "in the commit: "
-# The client of PySpark 4.1 has hung here once. The checks stop their sessions themselves.
-SparkSession.__del__ = lambda session: None
 
 
 @dataclasses.dataclass(frozen=True)

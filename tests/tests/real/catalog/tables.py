@@ -29,7 +29,6 @@ import pyarrow.parquet
 from adbc_driver_flightsql import dbapi
 from libra_kit import Rest, equal, fails, run_cases, spark_session, wait_until
 from pyspark.errors import PySparkException
-from pyspark.sql.connect.session import SparkSession
 
 REST, CONNECT, FLIGHT, GROUPS = sys.argv[1:5]
 POOL_OF_BEN = "".join(f";x-libra-pool={pool}" for pool in sys.argv[5:])
@@ -38,8 +37,6 @@ SPARKS_PROTOCOL = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduce
 FAILING = "SELECT bigint(raise_error('no')) AS id FROM range(1)"
 # The builder of normal PySpark sessions sets this, too.
 os.environ["SPARK_CONNECT_MODE_ENABLED"] = "1"
-# The client of PySpark 4.1 can hang here. The cases stop their sessions themselves.
-SparkSession.__del__ = lambda session: None
 
 CASES = []
 
