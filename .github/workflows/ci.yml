@@ -17,5 +17,4 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/tools
-      # The chaos tests need root for their network namespaces.
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
+      - run: .ci/run

@@ -4,8 +4,7 @@
 #
 #   deploy/check/files.sh [path of a libra binary]
 #
-# With a binary the configurations that the chart renders are read by it. If systemd-analyze is not
-# there, that is said and the unit is left out.
+# With a binary the configurations that the chart renders are read by it. Needs javac and systemd-analyze.
 set -euo pipefail
 # shellcheck source=deploy/check/tools.sh
 source "$(dirname "${BASH_SOURCE[0]}")/tools.sh"
@@ -37,25 +36,19 @@ step "shell scripts"
 shellcheck -x --source-path="$DEPLOY/.." "$DEPLOY/release" "$HERE"/*.sh "$DEPLOY"/../{coordinator/spark-plugin/*,tests/jar}.sh
 
 step "class archive"
-if command -v javac >/dev/null; then
-  "$PYTHON" "$HERE/archive.py" "$work/spark"
-else
-  echo "javac is not installed: left out"
-fi
+command -v javac >/dev/null || fail "this check needs javac"
+"$PYTHON" "$HERE/archive.py" "$work/spark"
 
 step "unit of systemd"
-if command -v systemd-analyze >/dev/null; then
-  # The binary need not be installed where this runs.
-  sed 's,^ExecStart=[^ ]*,ExecStart=/bin/true,' "$DEPLOY/systemd/libra.service" >"$work/libra.service"
-  mkdir "$work/libra.service.d"
-  cp "$DEPLOY/systemd/launch.conf" "$work/libra.service.d/"
-  # It exits with 0 whatever it has to say.
-  systemd-analyze verify "$work/libra.service" 2>&1 | tee "$work/said"
-  [[ ! -s "$work/said" ]] || fail "systemd-analyze verify has something to say"
-  systemd-analyze security --offline=true --threshold=15 "$work/libra.service" | tail -n 1
-else
-  echo "systemd-analyze is not installed: left out"
-fi
+command -v systemd-analyze >/dev/null || fail "this check needs systemd-analyze"
+# The binary need not be installed where this runs.
+sed 's,^ExecStart=[^ ]*,ExecStart=/bin/true,' "$DEPLOY/systemd/libra.service" >"$work/libra.service"
+mkdir "$work/libra.service.d"
+cp "$DEPLOY/systemd/launch.conf" "$work/libra.service.d/"
+# It exits with 0 whatever it has to say.
+systemd-analyze verify "$work/libra.service" 2>&1 | tee "$work/said"
+[[ ! -s "$work/said" ]] || fail "systemd-analyze verify has something to say"
+systemd-analyze security --offline=true --threshold=15 "$work/libra.service" | tail -n 1
 
 step "Helm chart"
 "$PYTHON" "$HERE/chart.py" "$DEPLOY/helm/libra" "$work" ${libra:+"$libra"}
