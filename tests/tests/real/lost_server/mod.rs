@@ -63,26 +63,24 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
         .await?
         .expect(0)?;
     std::mem::swap(&mut used, &mut other);
+    until_up(&node, &other.address()).await?;
+    let killed = folder.path().join("killed");
     for loss in 1..=losses {
+        until_printed(&mut users, "ready", loss).await?;
+        used.kill()?;
         if loss <= moves {
-            until_up(&node, &other.address()).await?;
-            used.kill()?;
+            std::mem::swap(&mut used, &mut other);
         } else {
-            used.kill()?;
             tokio::time::sleep(outages[loss - moves - 1]).await;
             used.restart().await?;
         }
-        std::fs::write(folder.path().join(loss.to_string()), "")?;
-        if loss < moves {
-            used.restart().await?;
-        }
+        std::fs::write(&killed, "")?;
         until_printed(&mut users, "right", loss).await?;
-        if loss < losses {
-            until_printed(&mut users, "ready", loss + 1).await?;
+        if loss < moves {
+            other.restart().await?;
+            until_up(&node, &other.address()).await?;
         }
-        if loss <= moves {
-            std::mem::swap(&mut used, &mut other);
-        }
+        std::fs::remove_file(&killed)?;
     }
     print!("{}", users.printed()?);
     Ok(())

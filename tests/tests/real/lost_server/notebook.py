@@ -2,8 +2,7 @@
 
 They have a session each: through PySpark, ADBC, REST, Flight SQL, and with `--long` JDBC. First they print `busy`, and
 somebody drains their server. Before each loss they print `ready`. Then somebody
-kills a server, and creates the file `1` in FOLDER, after the next loss `2`, and so on. The users read everything, and print
-`right`.
+kills a server, and creates the file `killed` in FOLDER. The users read everything, print `right`, and wait until it is gone.
 """
 
 import concurrent.futures
@@ -234,7 +233,8 @@ spark.range(1).createTempView("dropped")
 spark.sql("DROP VIEW dropped")
 work_during_drain()
 views_have_the_same_rows()
-for loss in range(1, LOSSES + 1):
+for _ in range(LOSSES):
+    wait_until("the next server", lambda: not (FOLDER / "killed").exists(), seconds=600)
     ends.clear()
     forgetful.sql("CREATE GLOBAL TEMPORARY VIEW everywhere AS SELECT 1")
     assert stays() == ["global temporary view everywhere"], stays()
@@ -252,7 +252,7 @@ for loss in range(1, LOSSES + 1):
         thread.start()
     wait_until("all run, and one has reattached", lambda: count("running") >= len(threads) and reattached.is_set())
     print("ready", flush=True)
-    wait_until("the kill", (FOLDER / str(loss)).exists, seconds=600)
+    wait_until("the kill", (FOLDER / "killed").exists, seconds=600)
     began = time.monotonic()
     assert spark.sql("SELECT count(*) FROM even").collect()[0][0] == 5
     print(f"first cell after {time.monotonic() - began:.1f} s", flush=True)
