@@ -7,7 +7,7 @@ import time
 
 from adbc_driver_flightsql import dbapi
 
-from libra_kit import fails, long_only, run_cases, wait_until
+from libra_kit import IS_LONG, fails, run_cases, wait_until
 from libra_kit.pools import api, cancel_all, run, running_tasks, session, set_pool, submit, until_tasks
 
 
@@ -74,7 +74,6 @@ def a_statement_says_for_whom_it_waits():
     wait_until("the usage has the wait", lambda: api.current(waiter).get("usage", {}).get("coreWaitSeconds"))
 
 
-@long_only
 def the_profile_adds_up_the_waits_of_all_stages():
     submit(sleeping(1), "low-priority")
     until_tasks(1)
@@ -88,7 +87,6 @@ def the_profile_adds_up_the_waits_of_all_stages():
     assert 2 * longest < profile["timeMs"] and "no free core" in profile["slowestStep"], profile
 
 
-@long_only
 def a_long_interactive_statement_goes_on_but_gives_the_reserve_back():
     holder = take_cores(sleeping(2))
     long = submit(sleeping(10_000, ms=500), "interactive")
@@ -98,7 +96,6 @@ def a_long_interactive_statement_goes_on_but_gives_the_reserve_back():
     wait_until("one core stays free", lambda: all(time.sleep(0.1) or running_tasks() <= 2 for _ in range(15)))
 
 
-@long_only
 def a_barrier_stage_that_needs_the_reserve_fails():
     spark = session("low-priority")
 
@@ -158,14 +155,17 @@ def each_on_idle_spark(*cases):
         cancel_all()
 
 
-run_cases(each_on_idle_spark(
-    an_interactive_query_has_a_slot_and_a_core,
-    commands_need_no_core,
-    a_statement_says_for_whom_it_waits,
+LONG = [
     the_profile_adds_up_the_waits_of_all_stages,
     a_long_interactive_statement_goes_on_but_gives_the_reserve_back,
     a_barrier_stage_that_needs_the_reserve_fails,
+]
+SHORT = [
+    commands_need_no_core,
+    a_statement_says_for_whom_it_waits,
     preemption_spares_what_is_not_safe,
     a_task_is_preempted_at_most_three_times,
     doctor_says_that_reserves_shrink,
-))
+]
+# The first case also warms Spark up.
+run_cases(each_on_idle_spark(an_interactive_query_has_a_slot_and_a_core, *(LONG if IS_LONG else SHORT)))
