@@ -1,7 +1,6 @@
 //! Real clients of Apache Livy: Airflow's `LivyOperator`, the package `livy` and dbt-fabricspark.
 //!
-//! Needs what `tests/run all` provides: `SPARK_HOME`, a Spark Connect server, and the clients in `LIBRA_TEST_AIRFLOW` and
-//! `LIBRA_TEST_LIVY_DBT`.
+//! Needs the variables that `tests/run all` sets.
 
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ async fn run(script: &str, variable: &'static str) -> Result<()> {
     let cluster = Cluster::on(&spark.address)
         .set("libra.batches.master", "local[2]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
         .start()
         .await?;
     let mut nodes = Vec::new();
