@@ -78,6 +78,8 @@ def search_in_the_text_stays_in_the_url(page, given):
 
 def where_the_time_went(page, given):
     node = given["nodes"][0]
+    # The first statement waits for its session.
+    submit(node, "SELECT 1", user="ann")
     job = submit(node, sleeping(1), user="ann")
     page.goto(f"{node}/statements/{job}")
     expect(page.locator(".progress .legend")).to_have_text(re.compile(r"^waited \d+ msran [1-9]"))
