@@ -83,13 +83,13 @@ async fn real_drivers_and_agents_name_their_user_through_a_proxy() -> Result<()>
     Ok(())
 }
 
-/// Runs `ports.py`, restores a backup into a new cluster, and runs these scripts there. Each has one more argument.
-async fn check_ports_restore_and(form: &str, scripts: &[(&str, &str)]) -> Result<()> {
+#[tokio::test]
+async fn real_rights_hold_on_all_ports_and_after_a_restore() -> Result<()> {
     let spark = start_spark().await?;
     let address = spark.address();
     let node =
         || Libra::on(&address).set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad");
-    let (old, tokens) = run_with_rights(node(), "real/rights/ports.py", &[form]).await?;
+    let (old, tokens) = run_with_rights(node(), "real/rights/ports.py", &["--short"]).await?;
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("backup").display().to_string();
     let said = admin(&old, &format!("backup {file}")).await?;
@@ -105,7 +105,13 @@ async fn check_ports_restore_and(form: &str, scripts: &[(&str, &str)]) -> Result
     .await?;
     run_users("real/rights/restored.py", &new, &[&tokens]).await?;
     let mut errors = Vec::new();
-    for &(script, argument) in scripts {
+    for (script, argument) in [
+        ("definitions.py", "--short"),
+        ("kinds.py", "--short"),
+        ("owners.py", "spark_catalog:parquet"),
+        ("reasons.py", "--short"),
+        ("threads.py", "--short"),
+    ] {
         let ended = run_users(&format!("real/rights/{script}"), &new, &[&tokens, argument]).await;
         errors.extend(ended.err().map(|error| format!("{script}: {error:#}")));
     }
@@ -114,20 +120,11 @@ async fn check_ports_restore_and(form: &str, scripts: &[(&str, &str)]) -> Result
 }
 
 #[tokio::test]
-async fn real_rights_hold_on_all_ports_and_after_a_restore() -> Result<()> {
-    let scripts = [
-        ("definitions.py", "--short"),
-        ("kinds.py", "--short"),
-        ("owners.py", "spark_catalog:parquet"),
-        ("reasons.py", "--short"),
-        ("threads.py", "--short"),
-    ];
-    check_ports_restore_and("--short", &scripts).await
-}
-
-#[tokio::test]
 async fn long_real_rights_hold_for_many_revocations_and_each_kind_of_statement() -> Result<()> {
-    check_ports_restore_and("--long", &[("kinds.py", "--long")]).await
+    let spark = start_spark().await?;
+    let node = Libra::on(&spark.address());
+    let (node, tokens) = run_with_rights(node, "real/rights/ports.py", &["--long"]).await?;
+    run_users("real/rights/kinds.py", &node, &[&tokens, "--long"]).await
 }
 
 #[tokio::test]

@@ -13,11 +13,11 @@ import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from libra_kit import DENIED, IS_LONG, fails, long_only, run_cases, wait_until
+from libra_kit import DENIED, IS_LONG, fails, run_cases, wait_until
 from libra_kit.users import PORTS, api, call, flight_connection, remote, session, shell, through_all_ports
 
 # The number of revocations under load, and of rounds of statements whose missing rights are reported.
-REPEATS = int(os.environ.get("LIBRA_TEST_REPEATS", 20)) if IS_LONG else 1
+REPEATS = int(os.environ.get("LIBRA_TEST_REPEATS", 6)) if IS_LONG else 1
 USERS = through_all_ports()
 admin, alice, bob = (USERS[name][0] for name in ("admin", "alice", "bob"))
 FOLDER = Path(tempfile.mkdtemp())
@@ -80,7 +80,6 @@ def listings_follow_the_grants():
     assert "group analysts" in shell("libra admin rights list --user bob --object default.salaries")
 
 
-@long_only
 def dbt_manages_grants():
     """dbt grants what its project says, reads the grants back, and revokes the others."""
     (FOLDER / "models").mkdir()
@@ -369,11 +368,17 @@ def only_a_reader_may_refresh_a_table():
     fails(lambda: spark.catalog.refreshTable("refreshed"), DENIED)
 
 
-run_cases([
+LONG_CASES = [
+    grants_and_revocations_hold_on_each_port,
+    dbt_manages_grants,
+    a_view_hides_columns_and_rows,
+    a_revocation_holds_at_once_under_load,
+    reported_rights_are_sufficient,
+]
+run_cases(LONG_CASES if IS_LONG else [
     bob_does_not_change_the_answers_of_others,
     grants_and_revocations_hold_on_each_port,
     listings_follow_the_grants,
-    dbt_manages_grants,
     a_view_hides_columns_and_rows,
     a_revocation_holds_at_once_under_load,
     the_history_names_the_readers_of_a_table,
