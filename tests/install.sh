@@ -122,12 +122,13 @@ need_large_clients() {
   "$LIBRA_TEST_SUPERSET/bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$WORK/superset"
 }
 
-# The servers of YARN and HDFS, as a class path.
+# The servers of YARN and HDFS, as a class path. They need Hadoop's client of the same version, which Spark 4.3 has.
 need_hadoop() {
   local artifact
-  export LIBRA_TEST_HADOOP=''
+  use_spark 4.3
+  export LIBRA_TEST_HADOOP="$SPARK_HOME/jars/*"
   for artifact in org.apache.hadoop:hadoop-client-minicluster:3.5.0 org.bouncycastle:bc{prov,pkix,util}-jdk18on:1.82; do
-    LIBRA_TEST_HADOOP+="${LIBRA_TEST_HADOOP:+:}$(tests/jar.sh "$artifact")"
+    LIBRA_TEST_HADOOP+=":$(tests/jar.sh "$artifact")"
   done
 }
 

@@ -156,7 +156,7 @@ impl Yarn {
 
     fn command(&self, class: &str) -> Result<Command> {
         let (conf, jars) = (self.settings_folder(), required("LIBRA_TEST_HADOOP")?);
-        let class_path = format!("{}:{}/jars/*:{jars}", conf.display(), self.spark_home);
+        let class_path = format!("{}:{jars}", conf.display());
         let mut command = Command::new("java");
         command.args(["-cp", &class_path, class]);
         command
