@@ -206,7 +206,7 @@ def a_name_quota_leaves_no_folders(libra, _, hdfs):
     assert hdfs.list("schema/quota") == [], hdfs.list("schema/quota")
 
 
-ON_ANY_FILES = [
+WITHOUT_HDFS = [
     each_kind_of_statement_says_what_it_has_written,
     other_ports_say_it_in_the_message,
     a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome,
@@ -215,6 +215,8 @@ ON_ANY_FILES = [
     hives_overwrite_does_not_succeed_with_old_rows,
 ]
 ON_HDFS = [
+    a_metastore_that_dies_after_the_files_have_moved_gives_an_unknown_outcome,
+    hives_overwrite_does_not_succeed_with_old_rows,
     hives_writer_is_judged_by_a_partition_outside_of_the_table,
     an_overwrite_that_hdfs_refuses_keeps_all_rows,
     new_partitions_get_the_mode_of_the_umask,

@@ -161,10 +161,10 @@ def main():
     faults = Faults(setup["filesPort"], setup["proxyPort"], setup["metastore"])
     libra = Libra(setup["ready"])
     stores = [Bucket(setup["bucket"]) if "bucket" in setup else LocalFiles(setup["folder"])]
-    fixed = examples.ON_ANY_FILES
+    fixed = examples.WITHOUT_HDFS
     if "hdfs" in setup:
         stores.append(Hdfs(setup["hdfs"], setup["webHdfs"]))
-        fixed = fixed + examples.ON_HDFS
+        fixed = examples.ON_HDFS
     for files in stores:
         libra.rows(f"CREATE SCHEMA {files.name}_tables LOCATION '{files.url}/schema'")
     counts, broken = collections.Counter(), []

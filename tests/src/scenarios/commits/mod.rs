@@ -29,7 +29,7 @@ const S3A: FileSystem = ("s3a", "fs.s3a.S3AFileSystem");
 /// The file system or the metastore fails in a write, on local files and on HDFS: 300 failures (short: 30).
 #[derive(Debug, clap::Args)]
 pub(super) struct Commits {
-    /// Keeps all tables in local files, and leaves out the examples that need HDFS.
+    /// Keeps all tables in local files, and runs the examples that need no HDFS.
     #[arg(long, conflicts_with = "lake")]
     without_hdfs: bool,
     /// Keeps the tables on s3a, and leaves out the examples and DDL. Needs what the scenario `lake` needs.

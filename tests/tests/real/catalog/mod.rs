@@ -44,7 +44,7 @@ async fn long_real_servers_share_tables_lose_no_rows_and_outlive_their_metastore
     // Patient timings, because Spark and the clients share the processors.
     let cluster = cluster.nodes(1).profile(Profile::Patient).start().await?;
     let node = cluster.node(1)?;
-    let groups = "as_in_plain_spark,own_committer,with_the_plug_in,mostly_waiting";
+    let groups = "as_in_plain_spark,own_committer,with_the_plug_in,mostly_waiting,-short";
     run_users(CASES, node, &[groups]).await?;
     a_launched_server_shares_tables_with_fixed_ones(node).await?;
     tables_work_again_when_the_metastore_is_back(&node.api, &mut metastore).await?;

@@ -4,7 +4,8 @@ Ana works on one server, Ben on another one, in POOL. GROUPS selects the cases, 
 
 - `as_in_plain_spark` and `own_committer` have only Ana, and also hold without the plug-in;
 - `with_the_plug_in` and `mostly_waiting` have both users;
-- `short` is the selection for CI, and `launched` the one for a server that Libra has launched.
+- `short` is the selection for CI, and `launched` the one for a server that Libra has launched;
+- `-short` leaves out the selection for CI.
 
 `own_committer` and `mostly_waiting` need the classes of `SlowFileSystem.java`.
 """
@@ -50,7 +51,7 @@ def case(*groups):
             with contextlib.closing(Users(has_ben=groups[0] not in ("as_in_plain_spark", "own_committer"))) as users:
                 function(users)
 
-        if {*groups} & {*GROUPS.split(",")}:
+        if {*groups} & {*GROUPS.split(",")} and not ("short" in groups and "-short" in GROUPS):
             CASES.append(run)
 
     return add
