@@ -310,7 +310,10 @@ impl SparkServer {
     }
 
     /// Gets the first answers of server and UI, which take many seconds.
-    async fn warm_up(&self) -> Result<()> {
+    ///
+    /// # Errors
+    /// If the query fails.
+    pub async fn warm_up(&self) -> Result<()> {
         let quiet = ProcessOptions {
             quiet: true,
             ..ProcessOptions::default()

@@ -16,8 +16,10 @@ async fn long_real_spark_keeps_time_and_restarts_as_the_stub_does() {
     for (key, value) in SHORT_CONFS {
         builder = builder.conf(key, value);
     }
-    let target = Target::own(builder.start().await.unwrap());
-    run(&target, &[Needs::ShortTimeouts, Needs::Restart])
+    let spark = builder.start().await.unwrap();
+    // A cold server ends a stream before its first response.
+    spark.warm_up().await.unwrap();
+    run(&Target::own(spark), &[Needs::ShortTimeouts, Needs::Restart])
         .await
         .unwrap();
 }

@@ -68,5 +68,4 @@ def run_tasks():
 
 use_package(f"http://127.0.0.1:{PORT}")
 run_tasks()
-print(f"{proxy.kills} coordinators were killed, and all calls succeeded")
-assert proxy.kills > 2
+assert proxy.kills > 2, proxy.kills

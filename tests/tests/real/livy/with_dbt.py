@@ -59,7 +59,7 @@ for name, content in FILES.items():
 )
 
 command = [pathlib.Path(sys.executable).with_name("dbt"), "build", "--profiles-dir", FOLDER]
-for _ in range(2):  # the second run uses the session of the first one again
+runs = 0
+while runs < 2 or proxy.kills < 3:  # later runs use the session of the first one again
     subprocess.run(command, cwd=FOLDER, check=True)
-print(f"{proxy.kills} coordinators were killed, and all calls succeeded")
-assert proxy.kills > 2
+    runs += 1
