@@ -192,6 +192,7 @@ async fn long_real_group_changes_and_disabling_a_user_reach_open_connections() -
         .set("libra.scheduler.slots", 14)
         .set("spark.launch.master", "local[1]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
         .start()
         .await?;
     let nodes = [cluster.node(1)?, cluster.node(2)?, cluster.node(3)?];
