@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::cluster::ClusterBuilder;
+use super::cluster::{ClusterBuilder, Profile};
 use super::lake::Lake;
 use super::libra::{LibraBuilder, ProcessOptions};
 use super::ports::free_port;
@@ -210,6 +210,7 @@ impl Standalone {
     /// Configures three coordinators to launch a server here for each session.
     #[must_use]
     pub fn configure_cluster(&self, builder: ClusterBuilder) -> ClusterBuilder {
+        let builder = builder.profile(Profile::Patient);
         let options = ProcessOptions {
             env: vec![LOOPBACK.map(str::to_owned).into()],
             ..ProcessOptions::default()

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::cluster::ClusterBuilder;
+use super::cluster::{ClusterBuilder, Profile};
 use super::libra::ProcessOptions;
 use super::ports::free_port;
 use super::process::GroupProcess;
@@ -210,6 +210,7 @@ impl Yarn {
     /// Configures three coordinators to run batches here.
     #[must_use]
     pub fn configure_cluster(&self, builder: ClusterBuilder) -> ClusterBuilder {
+        let builder = builder.profile(Profile::Patient);
         let mut conf = json!({
             "spark.yarn.stagingDir": format!("hdfs://127.0.0.1:{}/staging", self.hdfs),
             // Otherwise each batch would upload all jars of Spark.

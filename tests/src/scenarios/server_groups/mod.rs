@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
 use super::{Options, Scenario};
-use crate::harness::{Catalog, Cluster, Libra, Profile, Standalone, pyspark, tokens_of_users};
+use crate::harness::{Catalog, Cluster, Libra, Standalone, pyspark, tokens_of_users};
 use crate::report::Report;
 use crate::scene::{NOWHERE, TIME_LIMIT};
 
@@ -63,9 +63,7 @@ impl Scenario for ServerGroups {
             spark = spark.on_lake(lake);
         }
         let metastore = catalog.metastore();
-        let builder = Cluster::on(NOWHERE)
-            .nodes(options.pick(1, 3))
-            .profile(Profile::Patient);
+        let builder = Cluster::on(NOWHERE).nodes(options.pick(1, 3));
         let cluster = spark
             .configure_cluster(builder)
             .set("libra.session.mode", "SHARED")

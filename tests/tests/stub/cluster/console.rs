@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Api, until};
+use libra_tests::harness::{Api, Profile, until};
 
 use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
 
@@ -49,7 +49,9 @@ async fn the_banner_names_a_hanging_node_and_no_page_waits_for_it() -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn charts_are_the_same_on_all_nodes_and_after_a_restart() -> Result<()> {
     let stub = stub().await?;
-    let nodes = three_nodes(&stub).set("libra.scheduler.slots", 1);
+    let nodes = three_nodes(&stub)
+        .profile(Profile::Patient)
+        .set("libra.scheduler.slots", 1);
     let mut cluster = nodes
         .set("libra.results.retention-statements", 1)
         .start()
