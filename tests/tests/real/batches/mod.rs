@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use crate::common::run;
 
 /// Long, because several JVMs start for each batch.
-const TIME_LIMIT: Duration = Duration::from_secs(240);
+const TIME_LIMIT: Duration = Duration::from_secs(600);
 const LINES: u64 = 50;
 /// A program that Spark runs with executors.
 const JOB: &str = "
