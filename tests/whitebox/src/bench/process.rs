@@ -42,7 +42,7 @@ fn megabytes(status: &str, field: &str) -> Result<f64> {
 }
 
 /// Processor time that a process has used, in seconds.
-pub(super) fn cpu_seconds(pid: u32) -> Result<f64> {
+pub(crate) fn cpu_seconds(pid: u32) -> Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The second field is a name in brackets, which may contain any characters.
     let (_, fields) = text.rsplit_once(") ").context("no process name")?;

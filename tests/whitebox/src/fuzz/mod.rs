@@ -12,16 +12,15 @@ mod seeds;
 mod targets;
 
 use std::panic::catch_unwind;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 
-use crate::bench::process::memory;
+use crate::bench::process::{cpu_seconds, memory};
 use mutate::Mutator;
 pub use targets::{TARGETS, Target};
 
-/// Time limit for one input on a busy machine.
-const MAX_INPUT_TIME: Duration = Duration::from_secs(10);
+/// Limit for the processor time of one input. The clock would measure how busy the machine is.
+const MAX_INPUT_SECONDS: f64 = 10.0;
 /// Limit for additional memory of a target, in MB. Far more than inputs of a few KiB need.
 const MAX_MEMORY_MB: f64 = 256.0;
 
@@ -55,15 +54,15 @@ pub fn run(target: &Target, seed: u64, count: usize) -> Result<()> {
 }
 
 fn run_input(target: &Target, input: &[u8]) -> Result<()> {
-    let began = Instant::now();
+    let began = cpu_seconds(std::process::id())?;
     if catch_unwind(|| (target.run)(input)).is_err() {
         bail!("{} panics on: {}", target.name, input.escape_ascii());
     }
+    let seconds = cpu_seconds(std::process::id())? - began;
     ensure!(
-        began.elapsed() < MAX_INPUT_TIME,
-        "{} takes {:?} on: {}",
+        seconds < MAX_INPUT_SECONDS,
+        "{} takes {seconds:.1} s on: {}",
         target.name,
-        began.elapsed(),
         input.escape_ascii()
     );
     Ok(())

@@ -50,7 +50,8 @@ async fn scheduler(registry: &Arc<MemoryRegistry>) -> StandaloneScheduler {
 
 /// Lets the actors work until the condition is true.
 async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    // These tests get only the processor time that others leave.
+    let deadline = Instant::now() + Duration::from_secs(300);
     while !condition() {
         assert!(Instant::now() < deadline, "waited in vain: {what}");
         tokio::time::sleep(Duration::from_millis(1)).await;
