@@ -19,7 +19,7 @@ use crate::bench::process::{cpu_seconds, memory};
 use mutate::Mutator;
 pub use targets::{TARGETS, Target};
 
-/// Limit for the processor time of one input. The clock would measure how busy the machine is.
+/// Limit for the processor time of one input. Elapsed time would depend on the load of the machine.
 const MAX_INPUT_SECONDS: f64 = 10.0;
 /// Limit for additional memory of a target, in MB. Far more than inputs of a few KiB need.
 const MAX_MEMORY_MB: f64 = 256.0;
