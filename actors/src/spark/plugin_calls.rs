@@ -413,13 +413,14 @@ impl Client {
     {
         self.require_plugin(access).await?;
         let begun = Instant::now();
+        // All attempts require the same revision. The latest one could be ahead of the plug-in each time.
+        let required = state_headers(self.state().as_deref());
         for _ in 0..MAX_ATTEMPTS {
-            let state = self.state();
-            match send(state_headers(state.as_deref())).await {
+            match send(required.clone()).await {
                 Err(status) if is_behind(&status) => {}
                 answer => return answer,
             }
-            if let Some(state) = state {
+            if let Some(state) = self.state() {
                 let pushed = self.push(&state).await;
                 pushed.map_err(not_pushed)?;
             }
