@@ -22,6 +22,7 @@ use super::details;
 use super::error::{SparkError, SparkErrorKind};
 use super::jobs::{self, Jobs};
 use super::plugin_calls::StoppedWrite;
+use super::ui;
 
 /// The request header with the pool of a statement, for Libra's plug-in in Spark's driver.
 pub const POOL_HEADER: &str = "libra-pool";
@@ -132,8 +133,13 @@ impl SparkSession {
 
     /// How the jobs of an ended operation have ended. `None` if Spark's web UI does not answer.
     pub async fn jobs(&self, operation_id: &str) -> Option<Jobs> {
-        let (ui_url, app_id) = (&self.incarnation.spark_ui_url, &self.incarnation.app_id);
-        jobs::of_operation(ui_url, app_id, operation_id, JOBS_LIMIT).await
+        let app_id = &self.incarnation.app_id;
+        let ui_url = match self.incarnation.silent_ui.as_str() {
+            "" => self.incarnation.spark_ui_url.clone(),
+            // The UI starts later than the rest of Spark, perhaps after this statement.
+            authority => ui::find(authority, app_id, JOBS_LIMIT).await?,
+        };
+        jobs::of_operation(&ui_url, app_id, operation_id, JOBS_LIMIT).await
     }
 
     /// Removes an operation and all its responses from Spark. An operation that still runs is interrupted. It
