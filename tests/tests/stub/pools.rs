@@ -1,8 +1,12 @@
-//! Pools as operators see them: the allocation file and its mistakes, log messages, a full queue, and metrics.
+//! Pools as operators see them: shares, the allocation file and its mistakes, log messages, a full queue, and metrics.
 
 use anyhow::{Context, Result, ensure};
-use libra_tests::harness::{Api, Libra, State, Submit, libra, until};
-use libra_tests::scene::TIME_LIMIT;
+use libra_tests::harness::{Api, Libra, State, Submit, libra, until, until_some};
+use libra_tests::scene::{TIME_LIMIT, succeeded};
+use libra_tests::stub::engine::Settings;
+use libra_tests::stub::faults::{Fault, Lose, Method};
+use libra_tests::stub::server::StubSpark;
+use serde_json::json;
 
 use crate::support::{Admin, Client, assert_contains, one_node, run_ok, scrape, until_logged};
 
@@ -210,4 +214,66 @@ async fn a_statement_that_runs_too_long_is_stopped_in_spark() -> Result<()> {
     assert_contains(&message, &["`interactive`", "maxRunSeconds is 1"]);
     assert_eq!(api.statement(&other).await?.state, State::Running);
     Ok(())
+}
+
+/// Fills the queues of the guide's pools, frees all ten slots, and checks who gets them.
+async fn check_shares(api: &Api, shares: [usize; 3]) -> Result<()> {
+    // Their weights are 3, 2 and 1, and their minShares 4, 2 and 1.
+    const POOLS: [&str; 3] = ["high-priority", "interactive", "low-priority"];
+    for pool in POOLS.repeat(10) {
+        let submit = Submit::sql("/* stub: hang */ SELECT 1").pool(pool);
+        api.submit("default", &submit).await?;
+    }
+    let all_slots = || {
+        until_some("ten statements to run", TIME_LIMIT, || async {
+            let running = api.statements("state=running").await?.statements;
+            Ok((running.len() == 10).then_some(running))
+        })
+    };
+    for statement in all_slots().await? {
+        api.cancel("default", &statement.job_id).await?;
+        api.ended(&statement.job_id, TIME_LIMIT).await?;
+    }
+    let running = all_slots().await?;
+    let count = |pool| running.iter().filter(|it| it.pool == pool).count();
+    assert_eq!(POOLS.map(count), shares);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_guides_shares_survive_a_restart_and_follow_a_new_weight() -> Result<()> {
+    let (_spark, mut libra) = one_node(&[("libra.scheduler.slots", "10")]).await?;
+    check_shares(&libra.api, [5, 3, 2]).await?;
+    libra.kill()?;
+    libra.start().await?;
+    check_shares(&libra.api, [5, 3, 2]).await?;
+    Client::new(&libra.api)
+        .json(r#"PATCH pools/low-priority {"weight": 9}"#)
+        .await?;
+    check_shares(&libra.api, [4, 2, 4]).await
+}
+
+#[tokio::test]
+async fn a_statement_runs_while_pools_change_faster_than_spark_receives_them() -> Result<()> {
+    let spark = StubSpark::start(Settings {
+        operations: Some(json!({"next": 1, "operations": {}})),
+        ..Settings::default()
+    })
+    .await?;
+    // Libra pushes the pools with this call.
+    spark.faults().add(Fault {
+        delay_ms: 300,
+        ..Fault::losing(Method::Config, Lose::Nothing, u32::MAX)
+    });
+    let libra = Libra::on(&spark.connection_string()).start().await?;
+    let api = &libra.api;
+    let mut statement = api.submit("default", &Submit::sql("SELECT 1")).await?;
+    let mut weight = 1;
+    while matches!(statement.state, State::Queued | State::Running) {
+        weight = 3 - weight;
+        let change = format!(r#"PATCH pools/default {{"weight": {weight}}}"#);
+        Client::new(api).json(&change).await?;
+        statement = api.statement(&statement.job_id).await?;
+    }
+    succeeded(&statement)
 }

@@ -61,5 +61,6 @@ for name, content in FILES.items():
 command = [pathlib.Path(sys.executable).with_name("dbt"), "build", "--profiles-dir", FOLDER]
 runs = 0
 while runs < 2 or proxy.kills < 3:  # later runs use the session of the first one again
+    assert runs < 20, f"only {proxy.kills} kills in {runs} runs"
     subprocess.run(command, cwd=FOLDER, check=True)
     runs += 1

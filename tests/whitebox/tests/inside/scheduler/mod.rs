@@ -1,5 +1,5 @@
 //! Tests of the scheduler: slots are never lost or given twice, pools get their shares, and a
-//! restart changes nothing. They use the real registry in memory. `stack` uses real coordinators.
+//! restart changes nothing. They use the real registry in memory.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -7,7 +7,6 @@ mod model;
 mod order;
 mod random;
 mod shares;
-mod stack;
 mod urgent;
 
 use std::sync::Arc;
