@@ -75,6 +75,7 @@ async fn a_fourth_node_joins_and_the_first_leaves_and_no_request_fails_twice() -
     // The new node is a full member: with one old node it is a quorum.
     let old = cluster.others(fourth)[0];
     cluster.kill9(old)?;
+    until_ready(cluster.api(fourth)?).await?;
     run_ok(cluster.api(fourth)?, "kept", &sql("rows=1")).await?;
     Ok(())
 }

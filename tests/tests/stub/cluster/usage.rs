@@ -5,6 +5,7 @@ use libra_tests::harness::{Api, Submit, UsageList, until};
 use serde_json::json;
 
 use super::{TIME_LIMIT, sql, stub, three_nodes, until_running};
+use crate::support::until_ready;
 
 async fn core_seconds_by_tag(api: &Api) -> Result<Vec<(String, u64, f64)>> {
     let usage: UsageList = api.get("usage?by=tag").await?.json(&[200])?;
@@ -56,6 +57,7 @@ async fn usage_is_recorded_once_although_the_leader_dies() -> Result<()> {
     cluster.kill9(leader)?;
     let expected = vec![("nightly".to_owned(), 1, 2.0)];
     for api in [first, second] {
+        until_ready(&api).await?;
         until("the recorded usage", TIME_LIMIT, || async {
             Ok(core_seconds_by_tag(&api).await? == expected)
         })

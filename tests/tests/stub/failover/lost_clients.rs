@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Api, Cluster, State, until, until_some};
+use libra_tests::harness::{Api, Cluster, State, sleep_for, until, until_some};
 use libra_tests::stub::conformance::probe::{Probe, new_id};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
-use super::{TIME_LIMIT, sql, stub, three_nodes};
+use super::{TIME_LIMIT, patient_nodes, sql, stub, three_nodes, until_running};
+use crate::support::until_ready;
 
 const CLIENTS: usize = 9;
 const SLOTS: usize = 10;
@@ -41,6 +41,7 @@ async fn submit_until_failure(client: Probe) {
 
 /// Submits one statement for each slot, and waits until all run at once.
 async fn until_all_slots_free(api: &Api) -> Result<()> {
+    until_ready(api).await?;
     let mut jobs = Vec::new();
     for _ in 0..SLOTS {
         // No other pool can take the reserved slot.
@@ -90,7 +91,7 @@ async fn clients_that_submit_while_the_leader_dies_leave_no_slots_taken() -> Res
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_slot_of_a_lost_client_is_free_soon_and_its_rows_wait_for_it() -> Result<()> {
     let stub = stub().await?;
-    let cluster = three_nodes(&stub).start().await?;
+    let cluster = patient_nodes(&stub).start().await?;
     let client = Probe::at(&connect_url(&cluster, 1)?).await?;
     let (operation, code) = (new_id(), sql("rows=3 delay_ms=500").code);
     drop(client.execute(&operation, &code).await);
@@ -117,11 +118,27 @@ async fn a_client_that_reattaches_while_its_query_is_queued_gets_its_rows() -> R
     let stub = stub().await?;
     let cluster = three_nodes(&stub).nodes(1).set("libra.scheduler.slots", 1);
     let cluster = cluster.start().await?;
-    let busy = sql("delay_ms=3000");
-    cluster.api(1)?.submit("default", &busy).await?;
+    let api = cluster.api(1)?;
+    let busy = api.submit("default", &sql("hang")).await?;
+    until_running(&stub, &busy).await?;
     let client = Probe::at(&connect_url(&cluster, 1)?).await?;
     let (operation, code) = (new_id(), sql("rows=3").code);
-    let waited = timeout(Duration::from_secs(1), client.execute(&operation, &code)).await;
-    ensure!(waited.is_err(), "the query did not wait: {waited:?}");
-    check_reattach(&client, &operation).await
+    let wait_in_queue = async {
+        until("the query to be queued", TIME_LIMIT, || async {
+            Ok(api.statements("limit=10").await?.statements.len() > 1)
+        })
+        .await?;
+        sleep_for(Duration::from_secs(1)).await;
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        early = client.execute(&operation, &code) => anyhow::bail!("the query did not wait: {early:?}"),
+        waited = wait_in_queue => waited?,
+    }
+    let free_slot = async {
+        sleep_for(Duration::from_secs(2)).await;
+        api.cancel("default", &busy.job_id).await
+    };
+    tokio::try_join!(check_reattach(&client, &operation), free_slot)?;
+    Ok(())
 }

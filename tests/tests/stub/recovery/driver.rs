@@ -4,6 +4,7 @@
 use anyhow::Result;
 use libra_tests::harness::{Libra, Statement, Submit};
 use libra_tests::stub::engine::Settings;
+use reqwest::Method;
 
 use super::{
     TIME_LIMIT, assert_succeeded, error_class, kill_before_response, prepare, run_count,
@@ -41,8 +42,8 @@ async fn a_driver_restart_fails_running_and_queued_statements_and_resets_the_ses
     let queued = submit_directive(&libra, "rows=3").await?;
     let before = libra.api.session("default").await?.spark_session_id;
     let path = format!("sessions/default/statements/{}/events", queued.job_id);
-    let api = libra.api.clone();
-    let events = tokio::spawn(async move { api.get(&path).await });
+    // A stream reports only the resets after its start.
+    let events = libra.api.request(Method::GET, &path).send().await?;
 
     stub.restart_driver();
     let lost = until_ended(&libra, &running.job_id).await?;
@@ -50,7 +51,7 @@ async fn a_driver_restart_fails_running_and_queued_statements_and_resets_the_ses
     let waited = until_ended(&libra, &queued.job_id).await?;
     assert_eq!(error_class(&waited), "LIBRA_SESSION_RESET");
     check_new_session(&libra, before).await?;
-    let events = events.await??.text();
+    let events = events.text().await?;
     assert!(events.contains("event: session-reset"), "{events}");
     assert!(events.contains("event: end"), "{events}");
     assert_eq!(

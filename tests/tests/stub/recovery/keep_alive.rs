@@ -10,7 +10,7 @@ use super::{run_directive, sleep_for, start};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_session_outlives_sparks_own_timeout() -> Result<()> {
     let impatient = Settings {
-        session_timeout_ms: 2_000,
+        session_timeout_ms: 4_000,
         maintenance_interval_ms: 50,
         ..Settings::default()
     };

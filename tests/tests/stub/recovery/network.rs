@@ -39,7 +39,7 @@ async fn a_statement_reconnects_after_a_short_refusal_or_silence() -> Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_that_falls_silent_is_noticed_and_the_statement_goes_on() -> Result<()> {
     let (stub, libra) = start(Settings::default(), 2).await?;
-    let statement = submit_directive(&libra, "rows=3 delay_ms=3000").await?;
+    let statement = submit_directive(&libra, "rows=3 delay_ms=10000").await?;
     until_running(&stub, &statement).await?;
     stub.net().set_mode(Mode::BlackHole);
     until_reconnecting(&libra, &statement, true).await?;
@@ -101,9 +101,9 @@ async fn a_spark_that_refuses_for_3_s_is_gone_and_the_slot_comes_back_with_it() 
     until_running(&stub, &running).await?;
     let queued = submit_directive(&libra, "rows=3").await?;
 
+    let refused = Instant::now();
     stub.net().set_mode(Mode::Refuse);
     stub.net().reset_connections();
-    let refused = Instant::now();
     let lost = until_ended(&libra, &running.job_id).await?;
     let told = refused.elapsed();
     assert_eq!(error_class(&lost), "LIBRA_OUTCOME_UNKNOWN");
