@@ -83,6 +83,12 @@ impl Faults {
         self.lock().clear();
     }
 
+    /// Whether calls have taken all faults.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.lock().is_empty()
+    }
+
     /// Takes the next fault for a call.
     pub(super) fn take(&self, method: Method) -> Option<Fault> {
         let mut pending = self.lock();

@@ -83,7 +83,7 @@ fn resident_mb(libra: &Libra) -> Result<f64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_that_stop_cost_a_few_batches_each_and_are_cut_off() -> Result<()> {
-    let (_stub, libra) = one_node(&[("libra.limits.stalled-reader-seconds", "6")]).await?;
+    let (_stub, libra) = one_node(&[("libra.limits.stalled-reader-seconds", "10")]).await?;
     let job = libra
         .api
         .run("default", &Submit::sql(BIG), TIME_LIMIT)

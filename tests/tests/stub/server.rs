@@ -1,8 +1,6 @@
 //! The stub's faults take effect. Tests of recovery would also pass if they did not.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use std::time::Duration;
-
 use tonic::Code;
 
 use libra_tests::harness::until;
@@ -46,15 +44,16 @@ async fn a_late_request_arrives_though_its_client_has_left() {
     let (stub, probe) = started().await;
     let operation = new_id();
     stub.faults().add(Fault {
-        delay_ms: 100,
+        delay_ms: 3_000,
         ..Fault::losing(Method::ExecutePlan, Lose::Nothing, 1)
     });
-    let call = probe.execute(&operation, "SELECT 1");
-    assert!(
-        tokio::time::timeout(Duration::from_millis(20), call)
-            .await
-            .is_err()
-    );
+    let delayed = until("the delay to begin", TIME_LIMIT, || async {
+        Ok(stub.faults().is_empty())
+    });
+    tokio::select! {
+        _ = probe.execute(&operation, "SELECT 1") => panic!("answered too early"),
+        begun = delayed => begun.unwrap(),
+    }
     assert!(stub.executions().is_empty());
     until("the late request", TIME_LIMIT, || async {
         Ok(stub.executions().len() == 1)

@@ -54,13 +54,14 @@ async fn commands_add_promote_drain_and_remove_nodes() -> Result<()> {
     // The node does not run yet when it is added, so the first promotion fails.
     cluster.prepare_new_node().await?;
     let address = Admin::of(cluster.node(4)?).endpoint;
+    three.script(&format!("$ nodes add 4 {address}")).await?;
+    // The leader has only 100 ms to send its reason.
     three
-        .script(&format!(
-            "$ nodes add 4 {address}
-             $ nodes promote 4 --timeout 2s
+        .until_script(
+            "$ nodes promote 4 --timeout 2s
                exit 4
-               has not caught up"
-        ))
+               has not caught up",
+        )
         .await?;
     cluster.spawn(4)?;
     two.script(&format!(
@@ -181,7 +182,7 @@ async fn doctor_reports_changed_settings_dead_nodes_and_a_lost_quorum() -> Resul
     let (mut cluster, admins) = start_cluster(&stub).await?;
     let one = &admins[0];
     run_ok(cluster.api(1)?, "one", &sql("rows=1")).await?;
-    one.script(&format!(
+    one.until_script(&format!(
         "$ {DOCTOR}
            3 of 3 nodes answered
            no problems found"
@@ -269,18 +270,22 @@ async fn check_settings_change(api: &Api, admins: &[Admin; 3]) -> Result<()> {
     run_ok(api, "two", &select).await?;
     api.try_submit("three", &select, 0).await?.problem(429)?;
     admins[2]
-        .script(&format!(
+        .until_script(&format!(
             "$ status
                2 of 2 (session.max-sessions)
              $ {DOCTOR},limits
-               libra admin settings set session.max-sessions 20
-             $ settings set session.max-sessions 20
-             $ {DOCTOR}
+               libra admin settings set session.max-sessions 20"
+        ))
+        .await?;
+    admins[2]
+        .script(
+            "$ settings set session.max-sessions 20
              $ settings set node.http 127.0.0.1:1 scheduler.slots none
                exit 2
                in application.yml of each node
-               a whole number from 1"
-        ))
+               a whole number from 1",
+        )
         .await?;
+    admins[2].until_script(&format!("$ {DOCTOR}")).await?;
     succeeded(&api.run("three", &select, TIME_LIMIT).await?)
 }

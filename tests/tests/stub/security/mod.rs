@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Api, Cluster, ClusterBuilder, Libra, create_token, until, until_some};
-use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
+use libra_tests::scene::{TIME_LIMIT, patient_nodes, stub};
 use libra_tests::stub::process::StubProcess;
 use serde_json::Value;
 
@@ -27,11 +27,11 @@ const TOKENS: [(&str, &str); 2] = [
     ("libra.bootstrap-token", BOOTSTRAP),
 ];
 
-/// Three nodes that require tokens.
+/// Three nodes that require tokens. They are patient, because no token counts during an election.
 fn guarded_cluster(stub: &StubProcess) -> ClusterBuilder {
     TOKENS
         .iter()
-        .fold(three_nodes(stub), |it, (key, value)| it.set(key, value))
+        .fold(patient_nodes(stub), |it, (key, value)| it.set(key, value))
 }
 
 /// Creates a token with the bootstrap token. `user` may be followed by options.
@@ -134,7 +134,8 @@ async fn until_accepted(api: &Api, token: &str) -> Result<()> {
 fn first_token(cluster: &Cluster) -> Result<Option<PathBuf>> {
     let files = cluster.ids().into_iter().map(|id| {
         let file = cluster.node(id)?.data_dir().join("admin-token");
-        Ok(file.exists().then_some(file))
+        let is_written = fs::metadata(&file).is_ok_and(|it| it.len() > 0);
+        Ok(is_written.then_some(file))
     });
     let files: Vec<_> = files.collect::<Result<_>>()?;
     let mut files = files.into_iter().flatten();
@@ -146,7 +147,7 @@ fn first_token(cluster: &Cluster) -> Result<Option<PathBuf>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_begins_with_one_token_and_a_revoked_one_opens_no_node() -> Result<()> {
     let stub = stub().await?;
-    let cluster = three_nodes(&stub)
+    let cluster = patient_nodes(&stub)
         .set("libra.security.authentication", "token")
         .start()
         .await?;

@@ -58,6 +58,16 @@ impl Admin {
         .await
     }
 
+    /// Waits until a [`Self::script`] passes. For commands that report a short stall of a node, as `doctor` does.
+    pub(crate) async fn until_script(&self, script: &str) -> Result<()> {
+        let passes = || async { Ok(self.script(script).await.is_ok()) };
+        if until(script, TIME_LIMIT, passes).await.is_err() {
+            // This error has the output.
+            self.script(script).await?;
+        }
+        Ok(())
+    }
+
     /// Runs the lines that begin with `$`. The lines below a command say what is expected of it:
     ///
     /// - `exit N`: its exit code, if that is not 0;

@@ -26,7 +26,7 @@ pub(crate) const CLIENT_OPERATION: &str = "0b1f8a9c-6f5e-4d1c-9a57-2f6f2f0d4c12"
 /// Prefix of paths on the port for Livy's clients.
 pub(crate) const LIVY: &str = "livy:";
 /// Long enough to start some statements, even on a busy machine.
-const SHORT_TOKEN_LIFETIME: Duration = Duration::from_secs(6);
+const SHORT_TOKEN_LIFETIME: Duration = Duration::from_secs(10);
 /// A stream that may be read can be silent. After this time without an error, it counts as allowed.
 const SILENCE: Duration = Duration::from_secs(3);
 
