@@ -54,7 +54,7 @@ async fn until_connected(collector: &Collector) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_statement_over_patient_nodes_is_one_connected_tree() -> Result<()> {
+async fn one_statement_over_three_nodes_is_one_connected_tree() -> Result<()> {
     let (stub, collector) = (stub().await?, Collector::start().await?);
     let cluster = patient_nodes(&stub)
         .isolated(30)
