@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use http::{Method, Request};
 use libra_config::Config;
+use libra_coordinator::port_services;
 use libra_proto::registry::Mode;
 use libra_rest::HttpOptions;
 use serde_json::json;
 
-use crate::rest::client::{SUBMIT, request};
+use crate::rest::client::{Client, SUBMIT, request};
 use crate::rest::node::TestNode;
 
 #[tokio::test]
@@ -142,9 +143,11 @@ async fn a_request_has_a_deadline() {
         request_deadline: Duration::from_millis(200),
         ..HttpOptions::default()
     };
-    let node = TestNode::start(Mode::Isolated, options).await;
-    node.client.query_in("a").await;
-    node.client
+    // The submit must not have the short deadline.
+    let node = TestNode::isolated().await;
+    node.client.query_in("a").await.assert_status(202);
+    let router = libra_rest::router(port_services::rest(&node.service), options);
+    Client::new(router)
         .get("/api/v1/statements/job-1?wait=30")
         .await
         .assert_problem(504, "deadline-exceeded");

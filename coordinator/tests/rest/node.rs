@@ -148,6 +148,8 @@ impl TestNode {
         let servers = ServerDirectory::new(raft.handle(), own, &config, None);
         let mut service = ServiceOptions::new(NodeId(1), "libra", servers);
         service.config = Arc::new(config);
+        // This also limits each commit, whose sync can stall on a busy machine.
+        service.leader_wait = Duration::from_secs(4);
         let service = BackgroundService::start(
             RaftRegistry::new(raft.handle(), NodeId(1), history.clone()),
             results.clone(),

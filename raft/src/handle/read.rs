@@ -196,7 +196,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn who_comes_during_a_request_is_in_the_next() {
         let (queue, callers) = ReadQueue::new();
         let (begun, mut requests) = mpsc::channel(8);

@@ -9,7 +9,7 @@ use crate::cluster::support::{Cut, Group, large_text, named, pools, put_pool, re
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_takes_a_command_everyone_can_read_it() {
-    let group = Group::formed(3).await;
+    let group = Group::patient(3).await;
     for number in 0..30 {
         let writer = number % 3 + 1;
         let applied = group
@@ -44,7 +44,7 @@ async fn whoever_takes_a_command_everyone_can_read_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_at_once_on_every_node() {
-    let group = Group::formed(3).await;
+    let group = Group::patient(3).await;
     let writers = (0..60).map(|number| {
         let handle = group.handle(number % 3 + 1);
         tokio::spawn(async move {
@@ -68,7 +68,7 @@ async fn many_at_once_on_every_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_commands_reach_every_node() {
-    let group = Group::formed(3).await;
+    let group = Group::patient(3).await;
     let follower = group.handle(group.follower().await);
     for _ in 0..12 {
         follower.propose(large_text(1_000_000)).await.unwrap();
@@ -123,7 +123,7 @@ async fn a_node_without_a_quorum_refuses_in_time_and_serves_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn status_tells_who_is_in_the_group() {
-    let group = Group::formed(3).await;
+    let group = Group::patient(3).await;
     let leader = group.leader().await;
     let status = group.handle(leader).status();
     assert_eq!(status.leader, Some(NodeId(leader)));

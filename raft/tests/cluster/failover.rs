@@ -42,6 +42,8 @@ async fn group_without_its_leader() -> (Group, u64, Vec<u64>) {
         options.election_max = Duration::from_secs(20);
     };
     group.start_all().await;
+    // With equal logs, either survivor can win.
+    group.agree().await;
     let killed = group.leader().await;
     let others = (1..=3).filter(|id| *id != killed).collect();
     group.kill(killed).await;

@@ -46,7 +46,7 @@ async fn leadership_is_lost_with_the_quorum() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_of_the_leaders_role_counts_in_its_term_only() {
-    let group = Group::formed(3).await;
+    let group = Group::patient(3).await;
     let leader = group.leader().await;
     let handle = group.handle(leader);
     let term = handle.leadership().borrow().unwrap();

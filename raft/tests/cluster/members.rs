@@ -40,7 +40,7 @@ async fn a_fourth_comes_and_the_first_goes_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_change_may_be_asked_for_twice() {
-    let mut group = Group::formed(3).await;
+    let mut group = Group::patient(3).await;
     group.start(4).await;
     group.wait_formed([4]).await;
     let handle = group.handle(group.follower().await);

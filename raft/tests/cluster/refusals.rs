@@ -99,7 +99,7 @@ async fn peers_that_are_configured_differently_form_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refuses_misdirected_messages() {
-    let group = Group::formed(3).await;
+    let group = Group::patient(3).await;
     let leader = group.leader().await;
     let status = group.handle(leader).status();
     let endpoint = libra_raft::endpoint(&address(leader), Duration::from_secs(1)).unwrap();

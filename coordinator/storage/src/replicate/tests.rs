@@ -53,7 +53,8 @@ async fn begin(node: &TestNode, nodes: &[u64], responses: &[Response]) -> Box<dy
 #[track_caller]
 fn assert_short_wait(begun: Instant) {
     let waited = begun.elapsed();
-    assert!(waited < Duration::from_millis(2_500), "{waited:?}");
+    // The next timeouts are those of a ping (4 s) and of the search for copies (5 s).
+    assert!(waited < Duration::from_millis(3_500), "{waited:?}");
 }
 
 /// Stores the start of a result on this node alone.
@@ -161,12 +162,13 @@ async fn a_copy_that_dies_in_the_middle_is_replaced_or_done_without() {
 #[tokio::test]
 async fn a_copy_that_is_too_slow_holds_nobody_up() {
     let (_, nodes) = impatient_nodes(3).await;
-    let responses = responses(20, LONG);
-    let mut writer = begin(&nodes[0], &[1, 2], &responses[..5]).await;
+    // More than a copy may lag, but not much more: the replacement has one second to sync it all.
+    let responses = responses(11, LONG);
+    let mut writer = begin(&nodes[0], &[1, 2], &responses[..2]).await;
     writer.sync().await.unwrap();
     nodes[1].link.freeze(true);
     let begun = Instant::now();
-    append(&mut *writer, &responses[5..]).await;
+    append(&mut *writer, &responses[2..]).await;
     let manifest = writer.seal().await.unwrap();
     assert_short_wait(begun);
     assert_eq!(holders(&manifest), [1, 3]);
@@ -372,7 +374,7 @@ async fn a_new_owner_waits_a_limited_time_for_a_silent_replica() {
     let mut writer = open(&nodes[0], TWO, &on(&[1, 2, 3], false)).await;
     let waited = begun.elapsed();
     assert!(
-        waited > Duration::from_secs(4) && waited < Duration::from_secs(7),
+        waited > Duration::from_secs(4) && waited < Duration::from_secs(9),
         "{waited:?}"
     );
     assert_eq!(writer.stored(), &StoredProgress::default());

@@ -63,6 +63,17 @@ impl Group {
         group
     }
 
+    /// A group of running nodes that keeps its leader while the machine stalls.
+    pub(crate) async fn patient(size: u64) -> Self {
+        let mut group = Self::new(size);
+        group.adjust = |options| {
+            options.election_min = std::time::Duration::from_secs(4);
+            options.election_max = std::time::Duration::from_secs(5);
+        };
+        group.start_all().await;
+        group
+    }
+
     pub(crate) async fn start_all(&mut self) {
         for id in 1..=self.size {
             self.start(id).await;

@@ -48,7 +48,7 @@ async fn starts(registry: &Arc<MemoryRegistry>, restart_every: usize) -> Vec<u64
     started
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ten_thousand_keep_their_order_over_restarts() {
     let straight = starts(&backlog(), 0).await;
     let restarted = starts(&backlog(), 10).await;
