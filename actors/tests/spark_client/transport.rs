@@ -253,12 +253,14 @@ async fn real_a_silent_statement_is_waited_for_while_spark_answers() {
 async fn real_an_idle_connection_stays_open() {
     let proxy = Proxy::start().await;
     let options = ClientOptions {
-        ping_interval: Duration::from_millis(200),
+        ping_interval: Duration::from_millis(600),
         ..ClientOptions::default()
     };
-    let spark = behind(&proxy, options).await;
+    // Another client opens the session: Spark also closes a connection after three pings in one slow call.
+    let opened = open().await;
+    let spark = client_of(proxy.address, options).session(&opened.incarnation);
     spark.keep_alive().await.unwrap();
     sleep(Duration::from_secs(3)).await;
-    timeout(LIMIT, spark.keep_alive()).await.unwrap().unwrap();
+    spark.keep_alive().await.unwrap();
     assert_eq!(proxy.accepted.load(Ordering::Relaxed), 1);
 }

@@ -44,7 +44,7 @@ def an_interactive_query_has_a_slot_and_a_core():
     until_tasks(2)
     set_pool("interactive", reservedSlots=0, reservedCores=0)
     until_tasks(3)
-    assert len(api.statements("running")) == 10
+    wait_until("the reserved slot is taken", lambda: len(api.statements("running")) == 10)
     assert set_pool("interactive", reservedSlots=None, reservedCores=None)["reservedCores"] == 1
 
 

@@ -12,7 +12,8 @@ def sleeping(seconds):
     return f"SELECT reflect('java.lang.Thread', 'sleep', bigint({seconds * 1000})) FROM range(1)"
 
 
-HANGS = sleeping(30)
+# Longer than any wait of `run.py`.
+HANGS = sleeping(60)
 
 
 def submit(node, code, wait=50, token=None, **more):
@@ -298,7 +299,7 @@ def moves_when_its_node_dies(page, given):
     node, *others = given["nodes"]
     page.goto(f"{node}/sql")
     editor = page.get_by_role("textbox", name="SQL")
-    editor.fill(f"{sleeping(4)}; SELECT 8")
+    editor.fill(f"{sleeping(8)}; SELECT 8")
     page.keyboard.press("Control+Enter")
     results = page.locator("#results > section")
     expect(results.first).to_contain_text("running")

@@ -123,6 +123,7 @@ def views_have_the_same_rows():
 
 
 SLOW = "reflect('java.lang.Thread', 'sleep', 5000L) = 'null'"
+UNTIL_KILLED = SLOW.replace("5000L", "600000L")
 ends = {}
 # `reflect` is code, which may have effects. Only the first session says that its code has none.
 spark.conf.set("spark.libra.repeatQueriesWithCode", "true")
@@ -146,7 +147,7 @@ spark.client._stub.ReattachExecute = note_reattach
 
 
 def read_carefully():
-    ends["careful"] = fails(careful.range(1).where(SLOW).collect)
+    ends["careful"] = fails(careful.range(1).where(UNTIL_KILLED).collect)
 
 
 def read_slowly():
@@ -156,14 +157,14 @@ def read_slowly():
 
 
 def read_half():
-    rows = careful.range(0, 2, 1, 2).where(f"id = 0 OR {SLOW.replace('5000L', '600000L')}").toLocalIterator()
+    rows = careful.range(0, 2, 1, 2).where(f"id = 0 OR {UNTIL_KILLED}").toLocalIterator()
     ends["first row"] = next(rows)
     ends["half"] = fails(lambda: next(rows))
 
 
 def write_slowly():
     written = FOLDER / "written"
-    insert = f"INSERT OVERWRITE DIRECTORY '{written}' USING parquet SELECT id FROM range(2) WHERE {SLOW}"
+    insert = f"INSERT OVERWRITE DIRECTORY '{written}' USING parquet SELECT id FROM range(2) WHERE {UNTIL_KILLED}"
     ends["write"] = fails(lambda: spark.sql(insert))
 
 
