@@ -113,8 +113,7 @@ def has_only_more_rows(libra, plain, before):
 
 
 def known_difference(step, plain, libra, files_before):
-    # For CREATE TABLE LIKE, the plug-in removes no leftovers. So Spark can refuse it on either side.
-    if plain.is_blocked_by_leftovers or (libra.is_blocked_by_leftovers and " LIKE " in step.code):
+    if plain.is_blocked_by_leftovers:
         return "A failed write changes no files"
     is_missed = isinstance(plain.outcome, Failure) and plain.outcome.condition == "FAILED_READ_FILE.FILE_NOT_EXIST"
     # Plain Spark lists the partitions of a table only after it has deleted them, and then finds no rows.

@@ -530,6 +530,16 @@ def concurrent_inserts_and_overwrites_are_serializable(it):
 
 
 @case("with_the_plug_in", "short")
+def the_leftovers_of_a_failed_write_block_no_new_table(it):
+    it.ana.sql(f"CREATE TABLE {it.table} (id LONG) USING parquet")
+    for kind, definition in ("own", "(id LONG) USING parquet"), ("like", f"LIKE {it.table}"):
+        table = f"{it.table}_{kind}"
+        add_file(location(it.ana, it.table).with_name(table) / "_temporary/17", 9)
+        it.ben.sql(f"CREATE TABLE {table} {definition}")
+        equal(names(location(it.ben, table)), [], definition)
+
+
+@case("with_the_plug_in", "short")
 def concurrent_creates_leave_the_rows_of_one_that_succeeds(it):
     def create(spark, value, drops):
         if drops:

@@ -125,6 +125,9 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
       addCreation(command, fields(command, CatalogTable.class).get(0), locked);
     } else if (command instanceof CreateTableLikeCommand like) {
       addTable(like.targetTable(), true, locked);
+      if (like.fileFormat().locationUri().isEmpty()) {
+        locked.creates(like.targetTable(), Option.empty());
+      }
     } else if (SparkClasses.CHANGE_TABLE_COMMANDS.contains(name)) {
       addTables(command, locked);
     }
