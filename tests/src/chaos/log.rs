@@ -14,9 +14,6 @@ use tokio::time::timeout;
 use crate::evidence::{Logged, LoggedWhat};
 use crate::harness::Cluster;
 
-/// The log counts as read when the stream is silent for `QUIET`. Reading it takes at most
-/// `READ_WITHIN`.
-const QUIET: Duration = Duration::from_millis(500);
 const READ_WITHIN: Duration = Duration::from_secs(20);
 
 const KINDS: [EventKind; 3] = [
@@ -79,11 +76,11 @@ async fn read(
     id: u64,
     after: Option<Position>,
 ) -> Result<(Vec<Logged>, Option<Position>)> {
-    let applied = cluster.status(id).await?.applied_index;
     let asked = WatchEventsRequest {
         begin: Some(after.map_or(Begin::Oldest(true), Begin::After)),
         kinds: KINDS.map(Into::into).to_vec(),
         session_id: String::new(),
+        stored_only: true,
     };
     let mut stream = cluster
         .admin(id)
@@ -92,13 +89,9 @@ async fn read(
         .await?
         .into_inner();
     let (mut events, mut reached) = (Vec::new(), None);
-    while let Ok(next) = timeout(QUIET, stream.message()).await {
-        let next = next?.context("the stream of events ended")?;
+    while let Some(next) = stream.message().await? {
         reached = next.position;
         events.extend(next.event.and_then(logged));
-        if reached.is_some_and(|reached| reached.index >= applied) {
-            break;
-        }
     }
     Ok((events, reached))
 }

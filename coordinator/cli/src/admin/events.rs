@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use clap::Args;
 use libra_proto::admin::watch_events_request::Begin;
-use libra_proto::admin::{ClusterStatusRequest, WatchEventsRequest, WatchEventsResponse};
+use libra_proto::admin::{WatchEventsRequest, WatchEventsResponse};
 use libra_proto::events::event::Kind;
 use libra_proto::events::{Event, EventKind, Position, StatementEnded, StatementState};
 use libra_proto::json::rfc3339;
@@ -14,17 +14,13 @@ use tokio::time::{sleep, timeout};
 use tonic::{Code, Status, Streaming};
 
 use super::arguments::one_of;
-use super::client::{Client, Stub, call};
+use super::client::{Client, Stub};
 use super::error::AdminError;
 use crate::output::{Page, Printable, Sink, count, json_name};
 use crate::time::point;
 use crate::{shutdown, tell};
 
 const ACTION: &str = "show events";
-/// If no event arrives for this long, there are no more stored events.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Replaces [`IDLE_TIMEOUT`] once the command has received all events that happened before it started.
-const IDLE_TIMEOUT_AT_END: Duration = Duration::from_millis(150);
 /// Delay before the next attempt to connect.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
@@ -49,9 +45,8 @@ async fn show_events(
     let mut begin = arguments.from;
     let since_ms = arguments.since.unwrap_or_default();
     if !arguments.follow {
-        let until = applied_index(client).await?;
         let stream = open(client, arguments, begin).await?;
-        return show_stored(sink, stream, until, since_ms).await;
+        return show_stored(sink, stream, client.timeout(), since_ms).await;
     }
     let mut connected = false;
     loop {
@@ -88,12 +83,6 @@ fn is_transient(error: &AdminError) -> bool {
     }
 }
 
-async fn applied_index(client: &mut Client) -> Result<u64, AdminError> {
-    let request = ClusterStatusRequest::default();
-    let status = call!(client, ACTION, cluster_status(request))?;
-    Ok(status.applied_index)
-}
-
 async fn open(
     client: &mut Client,
     arguments: &EventsArguments,
@@ -103,6 +92,7 @@ async fn open(
         kinds: arguments.kind.iter().map(|it| (*it).into()).collect(),
         session_id: arguments.session.clone().unwrap_or_default(),
         begin: Some(begin),
+        stored_only: !arguments.follow,
     };
     let open = async |admin: &mut Stub, request| admin.watch_events(request).await;
     client.open(ACTION, request, open).await
@@ -126,32 +116,25 @@ async fn show_stream(
     Ok(())
 }
 
-/// Shows the stored events up to log index `until`.
+/// Shows events until the node ends the stream. Fails if the node is silent for `limit`.
 async fn show_stored(
     sink: &Sink,
     mut stream: Streaming<WatchEventsResponse>,
-    until: u64,
+    limit: Duration,
     since_ms: u64,
 ) -> Result<(), AdminError> {
-    let mut reached = 0;
+    let silent = |_| {
+        refused(Status::deadline_exceeded(
+            "the node stopped sending events, so the list is incomplete",
+        ))
+    };
     loop {
-        let idle_timeout = if reached >= until {
-            IDLE_TIMEOUT_AT_END
-        } else {
-            IDLE_TIMEOUT
-        };
-        let Ok(response) = timeout(idle_timeout, stream.message()).await else {
-            return Ok(());
-        };
+        let response = timeout(limit, stream.message()).await.map_err(silent)?;
         let Some(response) = response.map_err(refused)? else {
             return Ok(());
         };
-        reached = response.position.unwrap_or_default().index;
-        // A response without an event means that there are no more events for now.
-        match response.event {
-            Some(event) if reached <= until && event.at_ms < since_ms => {}
-            Some(event) if reached <= until => sink.append(&EventView::from(event))?,
-            Some(_) | None => return Ok(()),
+        if let Some(event) = response.event.filter(|event| event.at_ms >= since_ms) {
+            sink.append(&EventView::from(event))?;
         }
     }
 }

@@ -399,7 +399,12 @@ impl AdminService {
         let reader = self.services.cluster.watch_events(caller, request).await?;
         Ok(futures::stream::try_unfold(
             reader,
-            |mut reader| async move { reader.next().await.map(|message| Some((message, reader))) },
+            |mut reader| async move {
+                reader
+                    .next()
+                    .await
+                    .map(|next| next.map(|message| (message, reader)))
+            },
         ))
     }
 

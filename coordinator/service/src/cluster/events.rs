@@ -57,6 +57,7 @@ impl ClusterService {
         events.after(position, 1).map_err(expired)?;
         Ok(EventReader {
             core: self.core.clone(),
+            end: filter.stored_only.then(|| events.newest()),
             events,
             position,
             filter,
@@ -73,6 +74,8 @@ pub struct EventReader {
     events: Events,
     /// All events up to this position were read from `events`. Some of them may still be in `unread`.
     position: Position,
+    /// The stream ends when it has reached this position. `None` = never.
+    end: Option<Position>,
     filter: WatchEventsRequest,
     unread: VecDeque<Arc<Event>>,
     heartbeat_at: Instant,
@@ -81,18 +84,25 @@ pub struct EventReader {
 
 impl EventReader {
     /// Waits for the next event, and returns the event and its position. After 15 s without an event, returns only the
-    /// position, as a heartbeat. The stream must end after an error.
+    /// position, as a heartbeat. `None` is the end of a stream with `stored_only`. The stream must end after an error.
     ///
     /// # Cancel safety
     /// Nothing is lost when the future is dropped.
-    pub async fn next(&mut self) -> Result<WatchEventsResponse, ServiceError> {
+    pub async fn next(&mut self) -> Result<Option<WatchEventsResponse>, ServiceError> {
         loop {
             if let Some(event) = self.unread.pop_front() {
                 self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
-                return Ok(WatchEventsResponse {
+                return Ok(Some(WatchEventsResponse {
                     position: event.position,
                     event: Some(secrets::redact_event(&event).into_owned()),
-                });
+                }));
+            }
+            let order = |it: Position| (it.index, it.ordinal);
+            if self
+                .end
+                .is_some_and(|end| order(self.position) >= order(end))
+            {
+                return Ok(None);
             }
             let page = self.events.after(self.position, PAGE_SIZE);
             let page = page.map_err(|error| read_error(error, ErrorCode::ReaderTooSlow))?;
@@ -109,7 +119,7 @@ impl EventReader {
                 () = self.events.wait_beyond(self.position) => {}
                 () = sleep_until(self.heartbeat_at) => {
                     self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
-                    return Ok(WatchEventsResponse { position: Some(self.position), event: None });
+                    return Ok(Some(WatchEventsResponse { position: Some(self.position), event: None }));
                 }
                 () = self.core.drained() => {
                     let message =
