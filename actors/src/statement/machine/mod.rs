@@ -150,7 +150,7 @@ impl Machine {
             },
             State::FirstSend | State::Sent { seen: false } if ms > 0 => Action::Wait {
                 ms,
-                reconnecting: false,
+                reconnecting: self.outage.is_some(),
             },
             State::FirstSend | State::Sent { .. } => Action::Reattach,
             State::Poisoning { .. } => Action::Poison,

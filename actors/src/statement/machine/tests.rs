@@ -91,6 +91,9 @@ fn a_statement_that_was_just_sent_is_left_alone_until_spark_has_started_it() {
         reconnecting: false,
     };
     assert_eq!(machine.on(Event::Begin, after(20)), wait);
+    // This wait must not hide an outage: the next call can take long.
+    machine.on(Event::Failed(Failure::Refused), after(30));
+    assert!(reconnects(&machine.on(Event::Waited, after(130))));
     let started = after(MAX_OPERATION_START_MS);
     assert_eq!(machine.on(Event::Waited, started), Action::Reattach);
 }
