@@ -1,5 +1,4 @@
-//! One user who takes all they can get: unfinished requests, streams, silent connections, sessions, and memory for
-//! plans.
+//! One user who takes all they can get: unfinished requests, streams, sessions, and memory for plans.
 //!
 //! **Invariant:** the user tries again whenever the node has refused or closed something, but not before the time that
 //! the node has named.
@@ -40,8 +39,6 @@ pub struct Size {
     pub requests: usize,
     /// Event streams.
     pub streams: usize,
-    /// Connections that send nothing.
-    pub silent: usize,
     /// Sessions of Spark Connect clients.
     pub sessions: usize,
     /// Queries that wait for a slot.
@@ -80,11 +77,7 @@ pub async fn start(node: &Libra, token: &str, size: &Size) -> Result<JoinSet<()>
     );
     let stream = format!("GET /api/v1/statements/{job}/events {head}\r\n");
     let mut flood = JoinSet::new();
-    for (count, text) in [
-        (size.requests, unfinished),
-        (size.streams, stream),
-        (size.silent, String::new()),
-    ] {
+    for (count, text) in [(size.requests, unfinished), (size.streams, stream)] {
         for _ in 0..count {
             flood.spawn(hold_again(host, text.clone()));
         }

@@ -4,11 +4,15 @@ use anyhow::{Result, ensure};
 use libra_tests::flood::{Size, pause_pool, start};
 use libra_tests::harness::{Api, Libra, create_token, until_some};
 use libra_tests::scene::{TIME_LIMIT, stub};
+use tokio::net::TcpStream;
 
 use crate::support::Client;
 
 const ADMIN: &str = "a-token-of-the-operators-choice";
 const STATEMENTS: usize = 15;
+/// The node's limit for unauthenticated connections. The flood's requests and streams stay below it: a larger burst
+/// can displace any connection that is not authenticated yet.
+const UNAUTHENTICATED: usize = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
@@ -17,7 +21,7 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
         .set("libra.security.authentication", "token")
         .set("libra.limits.concurrent-requests", 40)
         .set("libra.limits.open-streams", 40)
-        .set("libra.limits.connections", 200)
+        .set("libra.limits.connections", 4 * UNAUTHENTICATED)
         .set("libra.limits.client-sessions", 20)
         .set("libra.limits.request-bytes", "8MiB")
         .env("LIBRA_BOOTSTRAP_TOKEN", ADMIN)
@@ -27,9 +31,8 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
     let other = create_token(&node, ADMIN, "ann", None).await?;
     pause_pool(&node, ADMIN).await?;
     let size = Size {
-        requests: 60,
-        streams: 60,
-        silent: 100,
+        requests: 45,
+        streams: 45,
         sessions: 20,
         plans: 4,
         plan_mb: 3,
@@ -54,6 +57,10 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
     );
 
     for _ in 0..STATEMENTS {
+        let mut silent = Vec::new();
+        while silent.len() <= UNAUTHENTICATED {
+            silent.push(TcpStream::connect(node.api.base().trim_start_matches("http://")).await?);
+        }
         // Each client has a connection of its own.
         let api = Api::new(node.api.base())?;
         let submit = r#"POST sessions/default/statements?wait=10 {"code": "SELECT 1"}"#;

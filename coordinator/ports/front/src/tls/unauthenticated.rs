@@ -2,11 +2,13 @@
 //!
 //! A connection counts against its user's share once one of its requests has been authenticated. Until then, no share
 //! limits the connection. So these connections have their own limit. If there are too many, the node closes the one
-//! that has been silent for the longest time. A client that sends its request at once always gets through.
+//! that has been silent for the longest time. A client gets through unless newer connections fill the whole limit
+//! before its request is authenticated.
 //!
 //! **Invariant:** no connection is refused because others are silent.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -114,11 +116,15 @@ impl ConnectionPermit {
     pub(super) fn until_closed(self: Arc<Self>) -> BoxFuture<'static, ()> {
         async move {
             tokio::select! {
-                () = self.closing.cancelled() => return,
+                () = self.closing.cancelled() => {}
                 () = sleep(FIRST_REQUEST_TIMEOUT) => {}
             }
             if self.has_sent_request.load(Ordering::Relaxed) {
                 self.closing.cancelled().await;
+            }
+            // In a burst, a connection can lose its place before its request is read. That request may be running now.
+            if matches!(*self.state.lock(), State::Authenticated { .. }) {
+                pending::<()>().await;
             }
         }
         .boxed()
@@ -172,6 +178,16 @@ mod tests {
         assert_eq!(begun.elapsed().as_secs(), FIRST_REQUEST_TIMEOUT.as_secs());
         let hour = Duration::from_secs(3_600);
         assert!(timeout(hour, active.until_closed()).await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_that_is_authenticated_after_it_lost_its_place_stays_open() {
+        let unauthenticated = UnauthenticatedConnections::at_most(1);
+        let (late, _newer) = (unauthenticated.add(), unauthenticated.add());
+        late.note_request();
+        late.settle(|| Ok(None)).unwrap();
+        let hour = Duration::from_secs(3_600);
+        assert!(timeout(hour, late.until_closed()).await.is_err());
     }
 
     #[test]
