@@ -1,4 +1,4 @@
-//! One user who takes all they can get: unfinished requests, streams, sessions, and memory for plans.
+//! A hostile user exhausts their share of a node: unfinished requests, streams, sessions, and memory for plans.
 //!
 //! **Invariant:** the user tries again whenever the node has refused or closed something, but not before the time that
 //! the node has named.

@@ -10,9 +10,8 @@ use crate::support::Client;
 
 const ADMIN: &str = "a-token-of-the-operators-choice";
 const STATEMENTS: usize = 15;
-/// The node's limit for unauthenticated connections. The flood's requests and streams stay below it: a larger burst
-/// can displace any connection that is not authenticated yet.
-const UNAUTHENTICATED: usize = 100;
+/// The flood's requests and streams stay below this limit. A larger burst could evict Ann's new connection.
+const MAX_UNAUTHENTICATED: usize = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
@@ -21,7 +20,7 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
         .set("libra.security.authentication", "token")
         .set("libra.limits.concurrent-requests", 40)
         .set("libra.limits.open-streams", 40)
-        .set("libra.limits.connections", 4 * UNAUTHENTICATED)
+        .set("libra.limits.connections", 4 * MAX_UNAUTHENTICATED)
         .set("libra.limits.client-sessions", 20)
         .set("libra.limits.request-bytes", "8MiB")
         .env("LIBRA_BOOTSTRAP_TOKEN", ADMIN)
@@ -58,7 +57,7 @@ async fn one_user_who_floods_a_node_disturbs_nobody_else() -> Result<()> {
 
     for _ in 0..STATEMENTS {
         let mut silent = Vec::new();
-        while silent.len() <= UNAUTHENTICATED {
+        while silent.len() <= MAX_UNAUTHENTICATED {
             silent.push(TcpStream::connect(node.api.base().trim_start_matches("http://")).await?);
         }
         // Each client has a connection of its own.

@@ -2,8 +2,7 @@
 //!
 //! A connection counts against its user's share once one of its requests has been authenticated. Until then, no share
 //! limits the connection. So these connections have their own limit. If there are too many, the node closes the one
-//! that has been silent for the longest time. A client gets through unless newer connections fill the whole limit
-//! before its request is authenticated.
+//! that has been silent for the longest time. A burst that exceeds the limit can also evict a new connection.
 //!
 //! **Invariant:** no connection is refused because others are silent.
 
@@ -122,7 +121,7 @@ impl ConnectionPermit {
             if self.has_sent_request.load(Ordering::Relaxed) {
                 self.closing.cancelled().await;
             }
-            // In a burst, a connection can lose its place before its request is read. That request may be running now.
+            // A burst can evict a connection just before its authentication. Closing it would abort a running request.
             if matches!(*self.state.lock(), State::Authenticated { .. }) {
                 pending::<()>().await;
             }
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_is_authenticated_after_it_lost_its_place_stays_open() {
+    async fn a_connection_that_is_authenticated_after_its_eviction_stays_open() {
         let unauthenticated = UnauthenticatedConnections::at_most(1);
         let (late, _newer) = (unauthenticated.add(), unauthenticated.add());
         late.note_request();
