@@ -17,6 +17,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 use crate::plugin::{JAR_IN_IMAGE, file_url, plugin_jar};
+use crate::processes::Machine;
 use crate::settings::{self, properties, set};
 use crate::{Conf, LaunchSpec, Program, SERVER_CLASS, SubmitError};
 
@@ -55,6 +56,8 @@ const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) struct Host {
     pub(crate) launch: Launch,
     pub(crate) program: Program,
+    /// The id of this machine and of its present boot.
+    pub(crate) machine: Machine,
     /// The parent of the folders of batches' drivers. Each driver deletes its own folder when it ends.
     pub(crate) batch_folder: PathBuf,
     /// The folder with the plug-in's jar, and with the settings and logs of servers.
@@ -83,6 +86,7 @@ impl Host {
         Arc::new(Self {
             launch: launch.clone(),
             program,
+            machine: Machine::of_node(config),
             batch_folder: config.node.data_dir.join("drivers"),
             folder: libra_service::plugin::folder(config),
             // If nodes have a separate certificate, the certificate of the REST port is from a public CA.
@@ -351,11 +355,13 @@ mod tests {
         assert_eq!(log.metadata().unwrap().len(), 0);
 
         let launcher = crate::for_servers(&config);
-        let submission = format!("process {}", driver.id().unwrap());
+        let submission = format!("process {} {}", driver.id().unwrap(), host.machine);
+        assert_eq!(launcher.proof_of_death(&id, &submission).await, None);
         assert!(launcher.kill("another server", &submission).await);
         assert!(!launcher.kill(&id, &submission).await);
         driver.wait().await.unwrap();
         assert!(launcher.kill(&id, &submission).await);
+        assert!(launcher.proof_of_death(&id, &submission).await.is_some());
         assert_eq!(files_after_clean_up(), 0);
     }
 }

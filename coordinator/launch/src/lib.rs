@@ -9,6 +9,7 @@ mod host;
 mod kubernetes;
 mod local;
 mod plugin;
+mod processes;
 mod settings;
 mod spark_log;
 mod spark_submit;
@@ -103,7 +104,7 @@ pub enum SubmitError {
     Unknown(String),
 }
 
-/// What the cluster manager knows of a driver.
+/// What the cluster manager knows of a driver. No state proves that it is dead: see [`Launcher::proof_of_death`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DriverState {
     /// It has not started yet. The text says what it waits for.
@@ -140,6 +141,15 @@ pub trait Launcher: Send + Sync {
 
     /// The state of a driver; `None` if the cluster manager does not answer.
     async fn state(&self, id: &str, submission: &str) -> Option<DriverState>;
+
+    /// Returns the evidence, as a text for people, if a driver has certainly ended. For a batch, this includes its
+    /// program. `None` if the driver runs, its machine is only lost, or nobody answers: ask again later.
+    ///
+    /// Any node can ask. But a driver that [runs on a coordinator](runs_on_coordinator) is only seen from its machine.
+    /// On YARN, a call can start a JVM.
+    async fn proof_of_death(&self, _id: &str, _submission: &str) -> Option<String> {
+        None
+    }
 
     /// Asks the cluster manager to end a driver. Returns true if the caller need not ask again.
     async fn kill(&self, id: &str, submission: &str) -> bool;

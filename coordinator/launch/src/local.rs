@@ -11,12 +11,13 @@ use percent_encoding::percent_decode_str;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::host::{Driver, EXEC_SCRIPT, Host, entries, has_argument};
+use crate::processes::members_of;
 use crate::{
     BATCH_CLASS, BATCH_JAVA_OPTIONS, DriverState, LaunchSpec, Launcher, Program, SubmitError,
     spark_log,
 };
 
-/// A submission id is this text and the process id. For a batch, [`machine`] follows.
+/// A submission id is this text, the process id and the machine.
 const PROCESS: &str = "process ";
 
 /// Whether a driver runs on the machine of the node that has launched it. Then only that node can see and kill it.
@@ -37,10 +38,20 @@ impl Local {
     }
 
     fn start(&self, driver: &Driver) -> io::Result<String> {
-        Ok(match driver.program {
-            Program::Server => format!("{PROCESS}{}", self.host.start_spark_submit(driver)?),
-            Program::Batch => format!("{PROCESS}{} {}", self.start_batch(driver)?, machine()),
-        })
+        let process = match driver.program {
+            Program::Server => self.host.start_spark_submit(driver)?,
+            Program::Batch => self.start_batch(driver)?,
+        };
+        Ok(format!("{PROCESS}{process} {}", self.host.machine))
+    }
+
+    /// The process id in a submission id; `None` if the driver runs on another machine, or this machine has restarted.
+    fn process_id(&self, submission: &str) -> Option<i32> {
+        let (process, machine) = submission.strip_prefix(PROCESS)?.split_once(' ')?;
+        self.host
+            .machine
+            .sees(machine)
+            .then(|| process.parse().ok())?
     }
 
     fn start_batch(&self, driver: &Driver) -> io::Result<u32> {
@@ -85,7 +96,7 @@ impl Launcher for Local {
     }
 
     async fn state(&self, id: &str, submission: &str) -> Option<DriverState> {
-        let Some(process) = process_id(submission) else {
+        let Some(process) = self.process_id(submission) else {
             return Some(DriverState::OutOfSight);
         };
         let reason = || spark_log::reason(&self.host.output(id));
@@ -101,8 +112,31 @@ impl Launcher for Local {
         )
     }
 
+    async fn proof_of_death(&self, id: &str, submission: &str) -> Option<String> {
+        if self
+            .host
+            .machine
+            .has_rebooted_since(submission.rsplit(' ').next()?)
+        {
+            return Some("its machine has restarted".to_owned());
+        }
+        let process = self.process_id(submission)?;
+        let members = tokio::task::spawn_blocking(move || members_of(process))
+            .await
+            .ok()?;
+        let has_ended = match (self.host.program, members) {
+            // The program, and a process that replaces the driver, are in the driver's process group.
+            (Program::Batch, members) => members?.is_empty(),
+            (Program::Server, Some(all)) => !all.iter().any(|it| it.ends_with(process.to_string())),
+            (Program::Server, None) => self.host.exit_status(id).is_some(),
+        };
+        has_ended.then(|| format!("process {process} has ended"))
+    }
+
     async fn kill(&self, id: &str, submission: &str) -> bool {
-        let process = process_id(submission).filter(|process| is_driver(*process, id));
+        let process = self
+            .process_id(submission)
+            .filter(|process| is_driver(*process, id));
         let process = process.and_then(Pid::from_raw);
         process.is_none_or(|process| kill_process_group(process, Signal::KILL).is_err())
     }
@@ -132,19 +166,6 @@ fn remove_leftovers(folder: &Path) {
     }
 }
 
-/// The process id in a submission id; `None` if the driver runs on another machine, or this machine has restarted.
-fn process_id(submission: &str) -> Option<i32> {
-    let rest = submission.strip_prefix(PROCESS)?;
-    let (process, on) = rest.split_once(' ').unwrap_or((rest, ""));
-    (on.is_empty() || on == machine()).then(|| process.parse().ok())?
-}
-
-/// An id of this machine that changes with each reboot.
-fn machine() -> String {
-    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-    id.trim().to_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -166,10 +187,23 @@ mod tests {
         assert!(used.exists() && !unused.exists());
     }
 
-    #[test]
-    fn a_process_is_only_known_on_its_own_machine() {
-        assert_eq!(process_id(&format!("process 17 {}", machine())), Some(17));
-        assert_eq!(process_id("process 17 another"), None);
-        assert_eq!(process_id("driver-2026-0000"), None);
+    #[tokio::test]
+    async fn a_batch_is_not_dead_while_its_program_outlives_the_driver() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut config = libra_config::Config::default();
+        config.node.data_dir = folder.path().to_owned();
+        let local = Local::new(Host::new(&config, &config.spark.launch, Program::Batch));
+        let mut command = local.host.command("exec 3<&0; read -r _ <&3 &");
+        let mut driver = command.stdin(std::process::Stdio::piped()).spawn().unwrap();
+        let (process, input) = (driver.id().unwrap(), driver.stdin.take());
+        driver.wait().await.unwrap();
+        let here = format!("process {process} {}", local.host.machine);
+        assert_eq!(local.proof_of_death("batch-1", &here).await, None);
+        drop(input);
+        while local.proof_of_death("batch-1", &here).await.is_none() {
+            tokio::task::yield_now().await;
+        }
+        let elsewhere = format!("process {process} a-b-c");
+        assert_eq!(local.proof_of_death("batch-1", &elsewhere).await, None);
     }
 }

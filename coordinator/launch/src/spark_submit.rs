@@ -33,6 +33,10 @@ pub(crate) struct Dialect {
     pub(crate) waiting: (&'static str, &'static str),
     /// The output has this text if `spark-submit` fails only because its driver has died.
     pub(crate) death_mark: Option<&'static str>,
+    /// Finds the proof of a driver's death in the output of `spark-submit` or of `status`.
+    pub(crate) proof: fn(&str) -> Option<String>,
+    /// The shell command that prints the state of a driver. It has the arguments of `kill`.
+    pub(crate) status: Option<&'static str>,
     /// The shell command that kills a driver. `$1` is its id, `$2` the master, and `$3` a file with settings.
     pub(crate) kill: &'static str,
     /// What that command prints once the driver is gone; `None` if its success says so.
@@ -81,11 +85,11 @@ impl SparkSubmit {
         }
     }
 
-    async fn run_kill(&self, submission: &str) -> io::Result<Output> {
+    async fn run(&self, script: &str, submission: &str) -> io::Result<Output> {
         // The settings can be secrets, so they are passed in a file.
         let mut settings = NamedTempFile::new()?;
         settings.write_all(properties(&self.host.launch.conf).as_bytes())?;
-        let mut command = self.host.command(&format!("exec {}", self.dialect.kill));
+        let mut command = self.host.command(&format!("exec {script}"));
         command.args([submission, self.host.master()]);
         command.arg(settings.path()).kill_on_drop(true);
         timeout(KILL_TIMEOUT, command.output()).await?
@@ -116,8 +120,20 @@ impl Launcher for SparkSubmit {
         })
     }
 
+    async fn proof_of_death(&self, id: &str, submission: &str) -> Option<String> {
+        let output = self.host.output(id);
+        // The output can be that of another launch.
+        if output.contains(submission)
+            && let Some(proof) = (self.dialect.proof)(&output)
+        {
+            return Some(proof);
+        }
+        let status = self.run(self.dialect.status?, submission).await.ok()?;
+        (self.dialect.proof)(&String::from_utf8_lossy(&status.stdout))
+    }
+
     async fn kill(&self, _: &str, submission: &str) -> bool {
-        match self.run_kill(submission).await {
+        match self.run(self.dialect.kill, submission).await {
             Ok(Output { status, stderr, .. }) => {
                 let output = String::from_utf8_lossy(&stderr);
                 tracing::info!(submission, %status, said = reason(&output), "asked the cluster manager to end a driver");

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use crate::host::{Driver, Host, inherited_environment};
 use crate::settings::{set, size};
+use crate::spark_log::last_after;
 use crate::spark_submit::{Dialect, SparkSubmit};
 use crate::{
     BATCH_CLASS, BATCH_JAVA_OPTIONS, Conf, DriverState, LaunchSpec, Launcher, Program,
@@ -39,6 +40,12 @@ const DIALECT: Dialect = Dialect {
     state_mark: "State of driver",
     waiting: (" is SUBMITTED", SERVER_WAITS_FOR),
     death_mark: Some("State of driver"),
+    proof: |output| {
+        last_after(output, "State of driver")?
+            .split([' ', ','])
+            .find_map(proof)
+    },
+    status: None,
     kill: r#""$SPARK_HOME/bin/spark-class" org.apache.spark.deploy.Client kill "$2" "$1""#,
     gone_mark: Some(GONE),
 };
@@ -180,6 +187,20 @@ impl Launcher for Standalone {
         Some(state(&answer, self.host.program))
     }
 
+    async fn proof_of_death(&self, id: &str, submission: &str) -> Option<String> {
+        // A worker watches only the driver's own process. The program of a batch outlives it.
+        if self.host.program == Program::Batch {
+            return None;
+        }
+        match self
+            .ask(Method::GET, &format!("status/{submission}"), None)
+            .await
+        {
+            Ok(answer) => proof(&answer.driver_state),
+            Err(_) => self.fallback.proof_of_death(id, submission).await,
+        }
+    }
+
     async fn kill(&self, id: &str, submission: &str) -> bool {
         let path = format!("kill/{submission}");
         let answer = self.ask(Method::POST, &path, None).await;
@@ -288,6 +309,12 @@ fn state(answer: &Answer, program: Program) -> DriverState {
     }
 }
 
+/// A worker reports `FAILED` or `KILLED` after the process has exited. `ERROR` can be a lost worker. `FINISHED` can be
+/// the second driver of a repeated submission, which exits because the first one runs.
+fn proof(state: &str) -> Option<String> {
+    matches!(state, "FAILED" | "KILLED").then(|| format!("its worker reports it as {state}"))
+}
+
 fn description(answer: &Answer) -> String {
     let message = answer.message.lines().nth(1).unwrap_or_default();
     let text = format!("the driver is {} {message}", answer.driver_state);
@@ -316,6 +343,19 @@ mod tests {
         assert_eq!(two, [server("a", 6066), server("b", 6066)]);
         let own = servers(&launch("spark://[::1]:7077", &[(PORT.0, "7000")]));
         assert_eq!(own, [server("[::1]", 7000)]);
+    }
+
+    #[test]
+    fn only_an_exit_that_the_worker_has_seen_is_proof() {
+        let of = |state| {
+            (DIALECT.proof)(&format!("State of driver driver-1 is {state}, exiting")).is_some()
+        };
+        assert!(["FAILED", "KILLED"].into_iter().all(of));
+        assert!(
+            !["ERROR", "UNKNOWN", "FINISHED", "RUNNING", ""]
+                .into_iter()
+                .any(of)
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! `yarn`: Hadoop's cluster manager. Servers need `spark-submit`, because it uploads Spark and gets Hadoop's tokens. The
 //! drivers of batches run on the coordinator's machine.
 
+use crate::spark_log::last_after;
 use crate::spark_submit::Dialect;
 
 pub(crate) const DIALECT: Dialect = Dialect {
@@ -14,6 +15,32 @@ pub(crate) const DIALECT: Dialect = Dialect {
     state_mark: "(state: ",
     waiting: ("ACCEPTED", "YARN to start the driver"),
     death_mark: None,
+    proof,
+    status: Some(r#"yarn application -status "$1""#),
     kill: r#"yarn application -kill "$1""#,
     gone_mark: None,
 };
+
+/// Only an exit code from the driver's machine is proof. YARN calls an application killed or finished before its
+/// container has ended, and invents negative codes, such as -100 for a lost machine.
+fn proof(output: &str) -> Option<String> {
+    let (_, rest) = last_after(output, "AM Container for ")?.split_once("exitCode: ")?;
+    let code: i32 = rest.split_whitespace().next()?.parse().ok()?;
+    // With -103 and -104, the machine has killed a container that took too much memory.
+    matches!(code, 0..|-104| -103).then(|| format!("its container has ended with exit code {code}"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_lost_machine_or_a_kill_is_no_proof() {
+        let of = |code| {
+            super::proof(&format!(
+                "due to AM Container for appattempt_1 exited with  exitCode: {code}\nx"
+            ))
+        };
+        assert!(of(137).is_some() && of(-104).is_some());
+        assert_eq!(of(-100), None);
+        assert_eq!(super::proof("State : KILLED"), None);
+    }
+}

@@ -187,6 +187,10 @@ impl Launcher for Kubernetes {
         }
     }
 
+    async fn proof_of_death(&self, _: &str, submission: &str) -> Option<String> {
+        proof(&self.ask_pod(Method::GET, submission).await.ok()?.1)
+    }
+
     async fn kill(&self, id: &str, submission: &str) -> bool {
         let is_server = self.host.program == Program::Server;
         self.delete(submission).await || (is_server && self.fallback.kill(id, submission).await)
@@ -237,14 +241,34 @@ fn refusal(status: StatusCode, message: &str) -> SubmitError {
     }
 }
 
+/// The status of the driver's container. Other containers can keep a pod running after it has ended.
+fn driver_container(pod: &Value) -> &Value {
+    let name = pod["metadata"]["annotations"][pod::MAIN_CONTAINER].as_str();
+    let mut all = pod["status"]["containerStatuses"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    all.find(|it| it["name"] == name.unwrap_or(pod::CONTAINER))
+        .unwrap_or(&Value::Null)
+}
+
+/// Reads the answer to a request for a pod. All processes of a container end with it.
+///
+/// A pod on a silent machine stays, even if it is deleted. It goes when the machine confirms its end, or when somebody
+/// vouches for that by removing the machine or forcing the deletion. A `StatefulSet` relies on the same rule.
+fn proof(answer: &Value) -> Option<String> {
+    if answer["reason"] == "NotFound" {
+        return Some("Kubernetes has removed its pod".to_owned());
+    }
+    let ended = &driver_container(answer)["state"]["terminated"];
+    let code = ended["exitCode"].as_i64()?;
+    (ended["reason"] != "ContainerStatusUnknown")
+        .then(|| format!("its container has ended with exit code {code}"))
+}
+
 fn state(pod: &Value) -> DriverState {
     let status = &pod["status"];
-    // Other containers can keep a pod running after the driver's container has ended.
-    let name = &pod["metadata"]["annotations"][pod::MAIN_CONTAINER];
-    let mut containers = status["containerStatuses"].as_array().into_iter().flatten();
-    let driver = containers
-        .find(|it| it["name"] == *name)
-        .unwrap_or(&Value::Null);
+    let driver = driver_container(pod);
     let (ended, waiting) = (&driver["state"]["terminated"], &driver["state"]["waiting"]);
     let is_batch = pod["metadata"]["labels"][pod::BATCH_LABEL].is_string();
     match status["phase"].as_str() {

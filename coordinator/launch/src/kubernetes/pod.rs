@@ -25,7 +25,7 @@ const SPARK_HOME: &str = "/opt/spark";
 const SETTINGS_FOLDER: &str = "/opt/spark/conf";
 pub(super) const SETTINGS_FILE: &str = "spark.properties";
 pub(super) const VOLUMES: &str = "spark.kubernetes.driver.volumes.";
-const CONTAINER: &str = "spark-kubernetes-driver";
+pub(super) const CONTAINER: &str = "spark-kubernetes-driver";
 /// Name of the annotation with the executors' template, and of the volume that shows it as a file.
 const EXECUTOR_TEMPLATE: &str = "libra-executor-template";
 /// Memory for the process that watches the program, in MiB.
@@ -153,6 +153,10 @@ impl Pod {
         set(&mut self.spec["serviceAccountName"], account);
         // Libra itself decides whether a driver may start again.
         self.spec["restartPolicy"] = "Never".into();
+        // With 0, a deleted pod would vanish before its processes have ended, and that counts as proof of death.
+        if self.spec["terminationGracePeriodSeconds"] == 0 {
+            self.spec["terminationGracePeriodSeconds"] = 1.into();
+        }
     }
 
     fn set_image(&mut self, spec: &LaunchSpec) -> Result<(), String> {

@@ -19,6 +19,8 @@ pub(super) const DIALECT: Dialect = Dialect {
     state_mark: "phase: ",
     waiting: ("Pending", WAITS_FOR),
     death_mark: None,
+    proof: |_| None,
+    status: None,
     kill: r#""$SPARK_HOME/bin/spark-submit" --master "$2" --load-spark-defaults --properties-file "$3" --kill "$1""#,
     gone_mark: None,
 };

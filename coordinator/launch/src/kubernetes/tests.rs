@@ -318,3 +318,19 @@ fn the_status_of_a_pod_tells_what_its_driver_does() {
         ended("Evicted: no disk")
     );
 }
+
+#[test]
+fn a_pod_on_a_silent_machine_is_not_proven_dead() {
+    let of = |name: &str, state: Value| {
+        let status =
+            json!({ "phase": "Failed", "containerStatuses": [{ "name": name, "state": state }] });
+        proof(&json!({ "metadata": { "deletionTimestamp": "2026" }, "status": status })).is_some()
+    };
+    let ended = |reason: &str| json!({ "terminated": { "exitCode": 137, "reason": reason } });
+    assert!(of(pod::CONTAINER, ended("OOMKilled")));
+    assert!(!of("sidecar", ended("OOMKilled")));
+    assert!(!of(pod::CONTAINER, ended("ContainerStatusUnknown")));
+    assert!(!of(pod::CONTAINER, json!({ "running": {} })));
+    assert!(proof(&json!({ "reason": "NotFound" })).is_some());
+    assert_eq!(proof(&json!({ "reason": "Forbidden" })), None);
+}
