@@ -292,11 +292,13 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.StatementRecord.cancelled_by")
         .boxed(".libra.registry.v1.StatementRecord.forwarded")
         .boxed(".libra.registry.v1.StatementRecord.reuse")
+        .boxed(".libra.registry.v1.StatementRecord.write")
         .boxed(".libra.registry.v1.Submit.reuse")
         .boxed(".libra.registry.v1.Finish.reuse")
         .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
         // The plug-in sends these messages as JSON.
         .message_attribute(".libra.registry.v1.ReuseReport", FROM_PLUGIN)
+        .message_attribute(".libra.registry.v1.WriteRequest", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)
         .field_attribute(".libra.registry.v1.Lock.job", "#[serde(skip)]")
         .field_attribute(".libra.registry.v1.Lock.requested_at_ms", "#[serde(skip)]")

@@ -45,11 +45,15 @@ pub enum Safety {
     QuorumRenewal,
     /// The registry refuses to start more statements than there are slots. Off: the registry starts all of them.
     SlotReferee,
+    /// Only the current attempt of a write gets a commit grant, which is recorded. Off: all get one, and none is recorded.
+    WriteGate,
+    /// A missing commit is blocked before its write runs again. Off: the death of its server is enough.
+    CommitBarrier,
 }
 
 impl Safety {
     /// All safety mechanisms.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::EpochCheck,
         Self::SyncBeforeAck,
         Self::ReadIndex,
@@ -58,6 +62,8 @@ impl Safety {
         Self::MonotonicLease,
         Self::QuorumRenewal,
         Self::SlotReferee,
+        Self::WriteGate,
+        Self::CommitBarrier,
     ];
 
     /// The mechanism's name in the environment variable, on command lines and in reports.
@@ -71,6 +77,8 @@ impl Safety {
             Self::MonotonicLease => "monotonic-lease",
             Self::QuorumRenewal => "quorum-renewal",
             Self::SlotReferee => "slot-referee",
+            Self::WriteGate => "write-gate",
+            Self::CommitBarrier => "commit-barrier",
         }
     }
 

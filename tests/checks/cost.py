@@ -1,8 +1,9 @@
 """Measures what `SELECT 1` costs more than with an older build: time until the answer, and processor time.
 
     python3 tests/checks/cost.py OLDER_CHECKOUT [--calls 10000]
+    python3 tests/checks/cost.py OLDER_CHECKOUT --insert --calls 300    # only the time of a small INSERT
 
-Both checkouts need `target/release/libra`, and SPARK_HOME names Spark. Each build gets a Spark server with its own
+Both checkouts need `target/release/libra` (or that of `--profile`), and SPARK_HOME names Spark. Each build gets a Spark server with its own
 plug-in, and the calls go to them in turns. The exit code is 1 if a limit is missed.
 
 Two JVMs differ by more than the plug-in needs. So the plug-in's time comes from Java Flight Recorder: it is the plug-in's
@@ -24,6 +25,7 @@ from pathlib import Path
 
 MAX_SLOWER_MS = 2.0
 MAX_MORE_PROCESSOR_MS = 0.3
+MAX_INSERT_RATIO = 1.1
 WARM_UP_CALLS = 2_000
 START_WITHIN_S = 180
 PLUGIN = "org.libra.spark."
@@ -46,7 +48,7 @@ def ticks_ms(stat):
 class Build:
     """A coordinator and its Spark server."""
 
-    def __init__(self, checkout, folder, processes):
+    def __init__(self, checkout, profile, folder, processes):
         self.folder, self.times_ms = folder, []
         folder.mkdir()
         jar, spark_port, port = folder / "plug-in.jar", free_port(), free_port()
@@ -67,7 +69,7 @@ class Build:
         # An older build ignores variables of ports that it does not have.
         ports = {f"LIBRA_NODE_{name}": f"127.0.0.1:{free_port()}" for name in ("GRPC", "CONNECT", "FLIGHT", "LIVY", "THRIFT")}
         ports |= {"LIBRA_NODE_HTTP": f"127.0.0.1:{port}", "LIBRA_SPARK_REMOTE": f"sc://127.0.0.1:{spark_port}"}
-        self.watchdog = self.start("libra", [checkout / "target/release/libra", "serve"], processes, ports)
+        self.watchdog = self.start("libra", [checkout / "target" / profile / "libra", "serve"], processes, ports)
         self.connection = http.client.HTTPConnection("127.0.0.1", port)
 
     def start(self, name, command, processes, variables=None):
@@ -78,9 +80,9 @@ class Build:
         processes.callback(process.terminate)
         return process
 
-    def call(self):
+    def call(self, sql="SELECT 1"):
         began = time.perf_counter()
-        path, body = "/api/v1/sessions/default/statements?wait=50", b'{"code": "SELECT 1"}'
+        path, body = "/api/v1/sessions/default/statements?wait=50", json.dumps({"code": sql}).encode()
         self.connection.request("POST", path, body, {"Content-Type": "application/json"})
         statement = json.load(self.connection.getresponse())
         self.times_ms.append((time.perf_counter() - began) * 1000)
@@ -128,10 +130,21 @@ def is_in_plugin(sample):
     return nearest is not None and not frames[nearest - 1].startswith(PASSES_ON)
 
 
-def in_turns(builds, calls):
+def in_turns(builds, calls, *sql):
     for number in range(calls):
         for build in builds if number % 2 else reversed(builds):
-            build.call()
+            build.call(*sql)
+
+
+def compare_inserts(builds, calls):
+    """Returns whether the limit is missed. As many calls again come first, as a warm-up."""
+    for build in builds:
+        build.wait_for_first_answer()
+        build.call("CREATE TABLE small (id INT) USING parquet")
+    in_turns(builds, 2 * calls, "INSERT INTO small VALUES (1)")
+    before, now = (statistics.median(build.times_ms[-calls:]) for build in builds)
+    print(f"p50: {before:.1f} ms before, {now:.1f} ms now, {now / before:.3f} times as long; at most {MAX_INSERT_RATIO}")
+    return now / before > MAX_INSERT_RATIO
 
 
 def measure(builds, calls):
@@ -158,10 +171,14 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("older", type=Path)
     parser.add_argument("--calls", type=int, default=10_000)
+    parser.add_argument("--insert", action="store_true")
+    parser.add_argument("--profile", default="release")
     options = parser.parse_args()
     checkouts = {"before": options.older.resolve(), "now": Path(__file__).resolve().parents[2]}
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as processes:
-        builds = [Build(checkout, Path(folder, name), processes) for name, checkout in checkouts.items()]
+        builds = [Build(checkout, options.profile, Path(folder, name), processes) for name, checkout in checkouts.items()]
+        if options.insert:
+            return compare_inserts(builds, options.calls)
         before, now = measure(builds, options.calls)
     slower, more = now[0] - before[0], now[1] - before[1]
     print(f"p50: {slower:+.2f} ms, {now[0] / before[0]:.3f} times as long; at most {MAX_SLOWER_MS} ms")

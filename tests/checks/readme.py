@@ -26,7 +26,7 @@ FRONT_PAGE = "README.md"
 FIRST_STEPS = "deploy/docs/first-steps.md"
 # In the order in which they run. All continue the front page, and the later ones continue the first steps.
 PAGES = [FRONT_PAGE, FIRST_STEPS] + [
-    f"deploy/docs/{name}.md" for name in ("concepts", "cluster", "operation", "airflow")
+    f"deploy/docs/{name}.md" for name in ("concepts", "cluster", "operation", "pipelines")
 ]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
@@ -35,7 +35,7 @@ READY_WITHIN = 300
 COMMAND_WITHIN = 300
 # `libra admin doctor` exits with 1 if it finds a problem, such as a slow disk of this machine.
 DOCTOR = """libra() { command libra "$@" || [[ "$1 $2 $?" == "admin doctor 1" ]]; }"""
-# A minimal Airflow for the DAG of airflow.md: a task runs immediately and raises its exceptions.
+# A minimal Airflow for the DAG of pipelines.md: a task runs immediately and raises its exceptions.
 AIRFLOW = """
 class Instance:
     dag_id, task_id, run_id, try_number = "nightly", "report", "manual__1", 1
@@ -136,7 +136,7 @@ def prepare(binaries, folder):
     built = folder / "target/quick"
     built.parent.mkdir()
     built.symlink_to(binaries)
-    for module, text in {"airflow/__init__.py": "", "airflow/sdk.py": AIRFLOW}.items():
+    for module, text in {"airflow/__init__.py": "", "airflow/sdk/__init__.py": AIRFLOW, "airflow/sdk/exceptions.py": "AirflowFailException = Exception"}.items():
         path = folder / "modules" / module
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)

@@ -182,7 +182,10 @@ impl Connect {
 
     /// Sends a query with `data` in its plan, and waits until the node answers.
     async fn queue(&mut self, data: Bytes) -> Result<(), Status> {
-        let local = LocalRelation { data: Some(data) };
+        let local = LocalRelation {
+            data: Some(data),
+            schema: None,
+        };
         let reattachable = ReattachOptions { reattachable: true };
         let request = self.request(ExecutePlanRequest {
             session_id: Uuid::new_v4().to_string(),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libra_proto::admin::PromiseState;
 use libra_proto::registry::{ReuseReport, StatementAccess};
-use libra_proto::types::{LockAnswer, LockReport};
+use libra_proto::types::{CommitLookup, CommitQuery, LockAnswer, LockReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -23,6 +23,8 @@ use super::error::{SparkError, SparkErrorKind};
 use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
 use super::pushed_state::{GrantMessage, PushedState};
 
+/// Time limit for a look-up in the log of a table, or for a commit to it.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(120);
 /// The request header with the revision that a statement relies on.
 const REVISION_HEADER: &str = "libra-revision";
 /// The trailer by which the plug-in says that it has refused a statement because its state is too old.
@@ -232,6 +234,39 @@ impl Client {
     ) -> Result<Option<LockReport>, SparkError> {
         self.call_plugin(Call::ExchangeLocks(answer), 2 * CALL_LIMIT)
             .await
+    }
+
+    /// Whether an earlier process at this address ran on the same machine, and no longer exists there.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn has_ended(&self, process: &str) -> Result<bool, SparkError> {
+        Ok(self
+            .call_plugin(Call::HasEnded(process), CALL_LIMIT)
+            .await?
+            == Some(true))
+    }
+
+    /// Looks the commit of a lost server up in the table's log.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time, or cannot read the log.
+    pub async fn find_commit(&self, query: &CommitQuery) -> Result<CommitLookup, SparkError> {
+        let lookup = self
+            .call_plugin(Call::FindCommit(query), RECOVERY_LIMIT)
+            .await?;
+        lookup.ok_or_else(|| SparkError::rejected("Spark has no plug-in of Libra"))
+    }
+
+    /// Makes sure that the commit of a lost server cannot land from now on. False if that is not possible yet.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time, or cannot commit a barrier.
+    pub async fn block_commit(&self, query: &CommitQuery) -> Result<bool, SparkError> {
+        Ok(self
+            .call_plugin(Call::BlockCommit(query), RECOVERY_LIMIT)
+            .await?
+            == Some(true))
     }
 
     /// Which promises hold on this server. `None` without a plug-in.
@@ -499,6 +534,8 @@ mod tests {
         check::<Cores>("cores");
         check::<LockReport>("lock-report");
         check::<LockAnswer>("lock-answer");
+        check::<CommitQuery>("commit-query");
+        check::<CommitLookup>("commit-lookup");
         check::<PromiseReport>("promise");
         check::<StoppedWrite>("stopped-write");
         check::<ReuseReport>("reuse-report");
@@ -536,6 +573,9 @@ mod tests {
             Call::Promises,
             Call::PushState(&example_state()),
             Call::ExchangeLocks(&read("lock-answer")),
+            Call::HasEnded(""),
+            Call::FindCommit(&read("commit-query")),
+            Call::BlockCommit(&read("commit-query")),
             Call::Operations(0),
             Call::RunningTasks,
             Call::Profile(""),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::spark::config_request::{GetWithDefault, Operation};
 use libra_proto::spark::{ConfigRequest, KeyValue};
-use libra_proto::types::{LockAnswer, PLUGIN_PROTOCOL};
+use libra_proto::types::{CommitQuery, LockAnswer, PLUGIN_PROTOCOL};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -40,6 +40,10 @@ pub(super) enum Call<'a> {
     Promises,
     PushState(&'a PushedState),
     ExchangeLocks(&'a LockAnswer),
+    /// With the id of an earlier process at the same address.
+    HasEnded(&'a str),
+    FindCommit(&'a CommitQuery),
+    BlockCommit(&'a CommitQuery),
     /// With the cursor of the last result, or 0.
     Operations(u64),
     RunningTasks,

@@ -128,6 +128,7 @@ impl Runner {
             session_state,
             reuse,
             written: written.into(),
+            ..Finish::default()
         };
         self.commit(command::Kind::Finish(finish), sealed).await
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::parameters::with_parameters;
-use libra_proto::registry::{StatementRecord, StatementSource, Written};
+use libra_proto::registry::{GuardedWrite, StatementRecord, StatementSource, Written};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{Epoch, ErrorClass, JobId, NodeId, UserName};
 use tokio::sync::watch;
@@ -211,6 +211,16 @@ impl Runner {
     /// What the statement can change.
     pub(super) fn effect(&self) -> Effect {
         Effect::of(&self.statement.code)
+    }
+
+    /// The statement's write as the registry has it now, if it can continue after the loss of the server.
+    pub(super) fn recoverable_write(&self) -> Option<Box<GuardedWrite>> {
+        let id = self.statement.session_id.parse().ok()?;
+        let running = self.ports.registry.session(&id)?.running;
+        let now = running.iter().find(|it| it.job == self.statement.job)?;
+        now.write
+            .clone()
+            .filter(|_| self.session_continues && now.is_recoverable())
     }
 
     pub(super) fn job(&self) -> JobId {
@@ -442,6 +452,13 @@ impl Runner {
             error.kind,
             SparkErrorKind::JavaError | SparkErrorKind::Unexplained
         );
+        // A JVM that shuts down fails its jobs before it closes its port. That is a loss, not an error of the write.
+        if (refused || is_unexplained || error.is_of_statement() || error.is_cancel())
+            && self.recoverable_write().is_some()
+            && self.spark.has_context().await != Ok(true)
+        {
+            return Failure::Unreachable(error.error.message);
+        }
         if (refused || is_unexplained) && self.spark.has_context().await == Ok(false) {
             return Failure::ContextStopped { refused };
         }

@@ -58,6 +58,10 @@ impl Runner {
                         answered = Instant::now();
                     }
                 }
+                // If the server is lost, the table's log tells whether the commit was first.
+                Err(_) if self.recoverable_write().is_some_and(|it| it.has_grant) => {
+                    (answered, waits_since) = (Instant::now(), Instant::now());
+                }
                 Err(_) => return Event::StopUnanswered,
             }
             if begun.elapsed() > CANCEL_ONLY_JOBS_TIME {

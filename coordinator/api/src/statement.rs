@@ -51,6 +51,12 @@ pub struct Statement {
     /// and for a statement that cannot write, such as a query or `SET`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written: Option<Written>,
+    /// Number of the statement's runs in Spark. It is 2 if the statement has run again after the loss of its server.
+    #[serde(default)]
+    pub attempts: u32,
+    /// True if the server of a write was lost, and its commit was then found in the table's log. The result has no rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovered: Option<bool>,
     /// What the statement waits for: while it is queued, or while it runs and needs a table that others write, or a core
     /// of Spark.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -164,7 +170,7 @@ pub struct WaitingFor {
     /// statements run in order. `core`: the statement runs, but all its tasks wait for cores. `equal-query`: an equal
     /// query runs, and this one will get its result. `server-starting`: a Spark server of its server group is starting.
     /// `group-at-max`: its server group needs more servers than it may have. `no-room`: Spark's cluster has no room for
-    /// another server.
+    /// another server. `recovery`: its server was lost during its commit, and the outcome is not known yet.
     #[schema(value_type = String, example = "slot")]
     pub reason: WaitReason,
     /// Number of statements that this one waits for. If it is queued, these are the statements of the same pool that
@@ -267,6 +273,8 @@ impl Statement {
             proxy: non_empty(&record.proxy),
             state: record.state().into(),
             written: Written::of(record.written()),
+            attempts: record.attempts,
+            recovered: record.recovered.then_some(true),
             waiting_for: None,
             spark_busy: None,
             reconnecting: None,
@@ -409,7 +417,7 @@ mod tests {
         };
         assert_eq!(
             names(&full),
-            "cancelRequestedAt code completedAt description error executionTimeMs jobId kind operationId \
+            "attempts cancelRequestedAt code completedAt description error executionTimeMs jobId kind operationId \
              ownerNodeId pool progress queueTimeMs reconnecting sessionId source sparkBusy sparkSessionId startedAt \
              state submittedAt usage user written"
         );

@@ -262,6 +262,7 @@ fn finish(binder: &mut Binder, base: &Path) {
         &mut config.audit.file,
         &mut config.security.ldap.ca,
         &mut config.spark.allocation_file,
+        &mut config.spark.fence_command,
         &mut tls.certificate,
         &mut tls.key,
         &mut tls.client_ca,

@@ -31,7 +31,11 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         proxies(config),
         login(config),
         tls(config),
-        allocation_file(config),
+        missing_file(
+            "spark.config.spark.scheduler.allocation.file",
+            config.spark.allocation_file.as_deref(),
+        ),
+        missing_file("spark.fence-command", config.spark.fence_command.as_deref()),
         launch(config),
         groups(config),
     ]
@@ -411,13 +415,10 @@ fn tls(config: &Config) -> Option<Contradiction> {
     None
 }
 
-fn allocation_file(config: &Config) -> Option<Contradiction> {
-    let file = config.spark.allocation_file.as_ref()?;
-    if file.is_file() {
-        return None;
-    }
+fn missing_file(key: &'static str, file: Option<&std::path::Path>) -> Option<Contradiction> {
+    let file = file.filter(|it| !it.is_file())?;
     contradiction(
-        &["spark.config.spark.scheduler.allocation.file"],
+        &[key],
         format!(
             "`{}` is not a file; allowed: an existing file, or remove the key",
             file.display()

@@ -15,24 +15,72 @@ use libra_actors::spark::{Client, ClientOptions};
 use libra_proto::registry::LockOwner;
 use libra_proto::types::{LOCK_TIMEOUT, LockAnswer};
 use libra_service::{BackgroundService, ErrorCode, RaftRegistry};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::fencing::{FENCE_AFTER, fence};
+
 /// Time between two searches for new servers and lost owners, and the pause after a failed call.
 const INTERVAL: Duration = Duration::from_millis(250);
+/// For this long, a request of a dead process is assumed to be on its way to an object store.
+const MAX_REQUEST_TIME: Duration = Duration::from_secs(60);
+/// Time between two questions to a server whether its predecessor has ended.
+const PROOF_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two calls to a server without a usable plug-in.
 const NO_PLUGIN_PAUSE: Duration = Duration::from_secs(3);
 
 /// The name of a server, and its id if Libra has launched it.
 type Server = (String, String);
-/// When this leader first saw the sequence number of each process. The clock of the registry could jump.
-type HeardAt = BTreeMap<(String, u64), Instant>;
+/// When this leader first saw the sequence number of each process, or its death. The clock of the registry could jump.
+type HeardAt = BTreeMap<(String, u64, bool), Instant>;
+
+/// The process that has answered last at the address of a server, and when.
+type LastAnswer = Option<(String, Instant)>;
 
 /// What this node keeps while it leads.
 #[derive(Default)]
 struct Leader {
-    tasks: BTreeMap<Server, AbortOnDropHandle<()>>,
+    tasks: BTreeMap<Server, (AbortOnDropHandle<()>, watch::Receiver<LastAnswer>)>,
     heard_at: HeardAt,
+    /// The runs of `spark.fence-command`, by process.
+    fences: BTreeMap<String, AbortOnDropHandle<()>>,
+}
+
+impl Leader {
+    fn fence_silent_owners(&mut self, service: &BackgroundService) {
+        let Some(command) = &service.options().config.spark.fence_command else {
+            return;
+        };
+        let is_silent = |owner: &LockOwner| {
+            let heard_at = self
+                .heard_at
+                .get(&(owner.process.clone(), owner.sequence, false));
+            let task = self
+                .tasks
+                .get(&(owner.server.clone(), owner.server_id.clone()));
+            let last = task.and_then(|(_, last)| last.borrow().clone());
+            // If another process has answered, the address may now belong to another machine.
+            heard_at.is_some_and(|it| it.elapsed() > FENCE_AFTER)
+                && last.is_none_or(|(process, at)| {
+                    process == owner.process && at.elapsed() > FENCE_AFTER
+                })
+        };
+        let silent: Vec<LockOwner> = service.view(|registry| {
+            let servers = registry.lock_owners().filter(|it| !it.host.is_empty());
+            servers
+                .filter(|it| is_silent(it) && registry.needs_proof(it))
+                .cloned()
+                .collect()
+        });
+        self.fences.retain(|_, it| !it.is_finished());
+        for owner in silent {
+            let run = self.fences.entry(owner.process.clone());
+            run.or_insert_with(|| {
+                spawn_task("fence", fence(service.clone(), command.clone(), owner))
+            });
+        }
+    }
 }
 
 /// Answers requests, and frees the locks of lost owners. Never returns.
@@ -45,7 +93,9 @@ pub(crate) async fn run(
     let mut rounds = LeaderRounds::new(registry.leadership(), INTERVAL);
     loop {
         rounds.next_with(&mut leader).await;
-        let Leader { tasks, heard_at } = &mut leader;
+        let Leader {
+            tasks, heard_at, ..
+        } = &mut leader;
         let Some(id) = service.view(|it| it.registry_id().map(str::to_owned)) else {
             tasks.clear();
             continue;
@@ -54,14 +104,16 @@ pub(crate) async fn run(
         tasks.retain(|server, _| servers.contains(server));
         for server in servers {
             tasks.entry(server).or_insert_with_key(|server| {
-                let task = answer(service.clone(), server.clone(), id.clone(), options);
-                spawn_task("lock-requests", task)
+                let (sender, last) = watch::channel(None);
+                let task = answer(service.clone(), server.clone(), id.clone(), options, sender);
+                (spawn_task("lock-requests", task), last)
             });
         }
         // Without a quorum nobody can renew a lock, so that time does not count.
         *heard_at = free_lost_owners(&service, heard_at)
             .await
             .unwrap_or_default();
+        leader.fence_silent_owners(&service);
     }
 }
 
@@ -88,7 +140,7 @@ async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Opti
             .map(|it| (it.clone(), registry.is_gone(it)))
             .collect()
     });
-    if owners.iter().any(|(owner, _)| !owner.locks.is_empty()) {
+    if service.view(|registry| registry.lock_owners().any(|it| registry.is_needed(it))) {
         service
             .read_index(&service.caller(Instant::now()))
             .await
@@ -96,15 +148,24 @@ async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Opti
     }
     let mut heard_at = HeardAt::new();
     for (owner, is_gone) in owners {
-        let key = (owner.process.clone(), owner.sequence);
+        let is_dead = owner.death.is_some();
+        let key = (owner.process.clone(), owner.sequence, is_dead);
         let since = before.get(&key).copied().unwrap_or_else(Instant::now);
+        let timeout = if is_dead {
+            MAX_REQUEST_TIME
+        } else {
+            LOCK_TIMEOUT
+        };
         if is_gone {
             service.free_locks(&owner, None).await.ok()?;
-        } else if since.elapsed() > LOCK_TIMEOUT && owner.locks.iter().any(|it| !it.is_publishing) {
+        } else if since.elapsed() > timeout
+            && owner.locks.iter().any(|it| is_dead || !it.is_publishing)
+        {
             service
                 .free_locks(&owner, Some(owner.sequence))
                 .await
                 .ok()?;
+            continue;
         }
         heard_at.insert(key, since);
     }
@@ -117,13 +178,15 @@ async fn answer(
     server: Server,
     registry_id: String,
     options: ClientOptions,
+    last: watch::Sender<LastAnswer>,
 ) {
     let servers = &service.options().servers;
     loop {
         let address = servers.of_session(&server.0).ok().flatten();
         let address = address.filter(|_| !servers.refuses_connections(&server.0));
         if let Some(client) = address.and_then(|it| Client::new(&it, options).ok()) {
-            let Err(error) = answer_until_failure(&service, &client, &server, &registry_id).await;
+            let Err(error) =
+                answer_until_failure(&service, &client, &server, &registry_id, &last).await;
             tracing::debug!(server = server.0, %error, "cannot ask Spark for its locks");
             if servers
                 .defect(&server.0)
@@ -141,28 +204,43 @@ async fn answer_until_failure(
     client: &Client,
     (name, server_id): &Server,
     registry_id: &str,
+    last: &watch::Sender<LastAnswer>,
 ) -> Result<std::convert::Infallible, Box<dyn std::error::Error + Send + Sync>> {
     let mut answer = LockAnswer {
         registry_id: registry_id.to_owned(),
         ..LockAnswer::default()
     };
+    let mut checked_at: Option<Instant> = None;
     loop {
         // Read before the call: only a process that was there earlier can have been replaced by the one that answers.
         let earlier: Vec<LockOwner> = service.view(|registry| {
             let fixed = registry.lock_owners().filter(|it| it.server_id.is_empty());
-            fixed.filter(|it| it.server == *name).cloned().collect()
+            fixed
+                .filter(|it| it.server == *name && it.death.is_none())
+                .cloned()
+                .collect()
         });
         let Some(report) = client.exchange_locks(&answer).await? else {
             sleep(NO_PLUGIN_PAUSE).await;
             continue;
         };
-        for replaced in earlier.iter().filter(|it| it.process != report.process) {
-            service.free_locks(replaced, None).await?;
+        last.send_replace(Some((report.process.clone(), Instant::now())));
+        if checked_at.is_none_or(|it| it.elapsed() > PROOF_INTERVAL) {
+            checked_at = Some(Instant::now());
+            for replaced in earlier.iter().filter(|it| it.process != report.process) {
+                if !service.view(|it| it.is_needed(replaced)) {
+                    service.free_locks(replaced, None).await?;
+                } else if client.has_ended(&replaced.process).await? {
+                    let proof = "a new process at its address has seen its end";
+                    service.record_death(replaced, proof).await?;
+                }
+            }
         }
         let owner = LockOwner {
             process: report.process.clone(),
             server: name.clone(),
             server_id: server_id.clone(),
+            host: client.address().host().to_owned(),
             ..LockOwner::default()
         };
         answer = service.sync_locks(owner, &report).await?;

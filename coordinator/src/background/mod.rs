@@ -18,6 +18,7 @@ pub(crate) mod batches;
 pub(crate) mod cleaner;
 pub(crate) mod cut_off;
 mod event_log;
+mod fencing;
 pub(crate) mod first_token;
 pub(crate) mod leader_note;
 pub(crate) mod locks;
@@ -30,6 +31,7 @@ pub(crate) mod scaling;
 pub(crate) mod session_moves;
 pub(crate) mod session_state;
 pub(crate) mod usage;
+pub(crate) mod write_recovery;
 
 use std::time::Duration;
 

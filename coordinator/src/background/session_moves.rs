@@ -2,7 +2,7 @@
 //! restarted, or is drained, and when the leader asks for a move because the server is full.
 //!
 //! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
-//! run statements, so its sessions wait until an operator drains it.
+//! run statements, so its sessions wait until it is drained or proven dead. Only guarded writes do not wait that long.
 //!
 //! **Invariant:** only sessions whose state is in the registry move. `apply` decides what happens to their statements.
 
@@ -37,6 +37,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MIN_REFUSAL: Duration = Duration::from_millis(1_500);
 /// How long a drained server must be down before its sessions continue elsewhere without its help.
 const MIN_SILENCE: Duration = Duration::from_secs(10);
+/// How long a server must be down before its guarded writes continue elsewhere. The gate makes that safe.
+const MIN_SILENCE_FOR_WRITES: Duration = Duration::from_secs(60);
 /// Maximum number of this node's sessions that are on their way from one drained server. More would crowd its
 /// replacement with restores. The leader limits the moves for load.
 const MAX_DRAINING_SESSIONS: usize = 2;
@@ -144,7 +146,13 @@ impl Servers {
                     .is_some_and(|record| it.is_being_emptied(record))
             });
             if is_drained && since.elapsed() >= MIN_SILENCE {
-                self.give_up(server).await;
+                self.give_up(server, "is drained").await;
+            } else if self.has_died_within(server, since.elapsed())
+                && !self.refusing.contains_key(server)
+            {
+                self.give_up(server, "is dead").await;
+            } else if since.elapsed() >= MIN_SILENCE_FOR_WRITES {
+                self.move_guarded_writes(server).await;
             }
         }
         self.start_moves();
@@ -204,12 +212,35 @@ impl Servers {
         }
     }
 
-    /// Moves all sessions away from a drained server that is down. They keep the state that Libra has recorded.
-    async fn give_up(&self, server: &str) {
+    fn has_died_within(&self, server: &str, silence: Duration) -> bool {
+        let now_ms = self.service.now_ms();
+        silence >= MIN_SILENCE
+            && self.registry.view(|registry| {
+                let owners = registry.lock_owners().filter(|it| it.server == server);
+                let mut deaths = owners.filter_map(|it| it.death.as_ref());
+                deaths.any(|it| Duration::from_millis(now_ms.saturating_sub(it.at_ms)) < silence)
+            })
+    }
+
+    /// Moves the sessions of a silent server that have a guarded write, unless another outcome would become unknown.
+    async fn move_guarded_writes(&self, server: &str) {
+        for view in self.all_sessions(server) {
+            if running_here(&view).any(StatementRecord::is_recoverable)
+                && running_here(&view).all(|it| it.is_recoverable() || it.is_query())
+                && let Some(other) = self.directory.other_than(server, &[])
+            {
+                self.continue_session(&view, &other, &format!("{server} gives no answer"))
+                    .await;
+            }
+        }
+    }
+
+    /// Moves all sessions away from a server that is down. They keep the state that Libra has recorded.
+    async fn give_up(&self, server: &str, state: &str) {
         let Some(other) = self.directory.other_than(server, &[]) else {
             return;
         };
-        let reason = format!("{server} gives no answer, and is drained");
+        let reason = format!("{server} gives no answer, and {state}");
         for view in self.all_sessions(server) {
             self.continue_session(&view, &other, &reason).await;
         }

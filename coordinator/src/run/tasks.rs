@@ -10,7 +10,7 @@ use super::parts::Parts;
 use crate::background::{
     BackgroundTasks, EventLog, batches, cleaner, cut_off, first_token, keep_shared_session,
     leader_note, locks, read_limits, released_uploads, repair, rights, scaling, session_moves,
-    session_state, usage,
+    session_state, usage, write_recovery,
 };
 
 pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> BackgroundTasks {
@@ -52,6 +52,10 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn(
         "released-uploads",
         released_uploads::run(registry(), service(), client),
+    );
+    tasks.spawn(
+        "write-recovery",
+        write_recovery::run(registry(), service(), client),
     );
     tasks.spawn("read-limits", read_limits::run(registry(), service()));
     tasks.spawn("usage", usage::run(registry(), service()));

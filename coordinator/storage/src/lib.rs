@@ -15,6 +15,7 @@
 //! **Invariant:** a sealed (finished) file is never written again. A file that does not match its manifest is never
 //! served. Rows never pass through an actor's mailbox or the Raft log.
 
+mod empty;
 pub mod files;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
@@ -33,6 +34,7 @@ mod write;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use empty::{empty_result, empty_schema};
 pub use libra_proto::peer::ReadPosition;
 pub use metrics::ResultMetrics;
 pub use peer_service::PeerService;

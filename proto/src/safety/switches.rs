@@ -1,7 +1,7 @@
 //! The switches for safety mechanisms, in builds with the feature `safety-switches`.
 
 use std::env;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use thiserror::Error;
@@ -12,7 +12,7 @@ use super::Safety;
 pub const VARIABLE: &str = "SAFETY_OFF";
 
 /// The safety mechanisms that are off, one bit for each.
-static OFF: AtomicU8 = AtomicU8::new(0);
+static OFF: AtomicU16 = AtomicU16::new(0);
 
 /// Milliseconds by which a test has set back the wall clock.
 static SET_BACK_MS: AtomicU64 = AtomicU64::new(0);
@@ -71,7 +71,7 @@ pub fn parse(names: &str) -> Result<Vec<Safety>, UnknownSafety> {
     named.collect()
 }
 
-fn bit(safety: Safety) -> u8 {
+fn bit(safety: Safety) -> u16 {
     1 << safety as u8
 }
 

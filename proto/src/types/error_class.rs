@@ -10,6 +10,8 @@ pub enum ErrorClass {
     /// The statement was sent to Spark, but it is unknown whether it has run to its end. Or it has failed in the
     /// middle of its commit.
     OutcomeUnknown,
+    /// The Spark server of a write was lost. Nothing was written, and Libra cannot run the statement again.
+    ServerLost,
     /// The statement ran to its end in Spark, but its result is not available.
     ResultLost,
     /// The Spark session for which the statement was accepted is gone, and with it the session state that the
@@ -30,9 +32,10 @@ pub enum ErrorClass {
 }
 
 impl ErrorClass {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Timeout,
         Self::OutcomeUnknown,
+        Self::ServerLost,
         Self::ResultLost,
         Self::SessionReset,
         Self::SessionClosed,
@@ -53,6 +56,7 @@ impl ErrorClass {
         match self {
             Self::Timeout => "LIBRA_TIMEOUT",
             Self::OutcomeUnknown => "LIBRA_OUTCOME_UNKNOWN",
+            Self::ServerLost => "LIBRA_SERVER_LOST",
             Self::ResultLost => "LIBRA_RESULT_LOST",
             Self::SessionReset => "LIBRA_SESSION_RESET",
             Self::SessionClosed => "LIBRA_SESSION_CLOSED",
@@ -69,6 +73,7 @@ impl ErrorClass {
         match self {
             Self::Timeout | Self::Interrupted => "HY008",
             Self::OutcomeUnknown => "08007",
+            Self::ServerLost => "08006",
             Self::ResultLost => "58030",
             Self::SessionReset | Self::SessionClosed | Self::ClientLost => "08003",
             Self::SparkUnreachable => "08001",

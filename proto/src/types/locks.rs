@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{LockState, TableLock};
-use crate::registry::Lock;
+use crate::registry::{Lock, WriteRequest};
 
 /// A process that is silent for this long loses the locks under which it does not publish.
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
@@ -20,6 +20,8 @@ pub struct LockReport {
     pub process: String,
     pub sequence: u64,
     pub locks: Vec<Lock>,
+    /// The requests of guarded writes that have no answer yet.
+    pub writes: Vec<WriteRequest>,
     /// The highest version of a folder that the process knows.
     pub known_version: u64,
 }
@@ -34,6 +36,8 @@ pub struct LockAnswer {
     pub sequence: u64,
     /// A lock of the report that is missing here is lost.
     pub locks: Vec<QueuedLock>,
+    /// The ids of the write requests that are refused. A refusal is final.
+    pub refused_writes: Vec<u64>,
     /// The folders that have changed since [`LockReport::known_version`], with their versions.
     pub versions: BTreeMap<String, u64>,
     /// No folder has a lower version.

@@ -7,6 +7,7 @@ mod demand;
 mod error_class;
 mod fair_share;
 mod grants;
+mod guarded_write;
 mod ids;
 mod job_properties;
 mod levels;
@@ -30,6 +31,7 @@ pub use demand::{EntryState, PoolDemand, QueueEntry, QueueId, ServerDemand};
 pub use error_class::ErrorClass;
 pub use fair_share::{PoolShare, compare_pools, shares};
 pub use grants::{EVERYONE, GrantError, Naming, RIGHTS};
+pub use guarded_write::{CommitLookup, CommitQuery};
 pub use ids::{
     BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, ServerGroupName, SessionId,
     UserName,
@@ -50,4 +52,4 @@ pub use users::sorted_names;
 
 /// The version of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`). Both sides must have
 /// the same one.
-pub const PLUGIN_PROTOCOL: u32 = 2;
+pub const PLUGIN_PROTOCOL: u32 = 3;

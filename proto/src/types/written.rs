@@ -40,9 +40,7 @@ impl Written {
 impl StatementRecord {
     /// Whether the statement can change tables, files or the catalog. True in doubt.
     pub fn can_write(&self) -> bool {
-        let forwarded = self.forwarded.as_ref();
-        let only_reads = self.only_reads || forwarded.is_some_and(|it| it.only_reads);
-        !only_reads && (self.has_plan_around_sql() || can_write(&self.code))
+        !self.is_query() && (self.has_plan_around_sql() || can_write(&self.code))
     }
 
     /// Whether a client has sent a plan that does more than its SQL text, for example write the selected rows.

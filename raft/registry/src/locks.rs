@@ -1,15 +1,16 @@
 //! Reads the locks of tables: who holds them, who waits, and whose owner has ended.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use libra_proto::registry::{Lock, LockOwner};
+use libra_proto::registry::{Lock, LockOwner, StatementRecord, WriteRequest};
+use libra_proto::safety::{self, Safety};
 use libra_proto::types::{AbandonedCommit, BatchId, JobId, LockAnswer, LockReport, QueuedLock};
 
 use super::state::Registry;
 
-/// Libra gives a server up after a minute of silence, although its driver may still run. If the server is
-/// removed sooner than this, somebody has seen its end.
-const PROVEN_END_WITHIN_MS: u64 = 50_000;
+/// How long the record of a dead process stays, so that all nodes see its proof.
+const KEEP_DEAD_MS: u64 = 600_000;
 
 impl Registry {
     /// Tells this registry from those of other clusters. `None` until the first node has registered.
@@ -17,7 +18,7 @@ impl Registry {
         Some(&self.records.folder_versions.as_ref()?.registry_id)
     }
 
-    /// The Spark processes that have asked for locks, and are not known to have ended.
+    /// The Spark processes that have asked for locks or commit grants.
     pub fn lock_owners(&self) -> impl Iterator<Item = &LockOwner> {
         self.records.lock_owners.values()
     }
@@ -57,11 +58,13 @@ impl Registry {
         let has_news = versions.latest > report.known_version;
         let changed = has_news.then_some(&versions.folders).into_iter().flatten();
         let changed = changed.filter(|(_, version)| **version > report.known_version);
+        let refused = report.writes.iter().filter(|it| !self.allows(process, it));
         Some(LockAnswer {
             registry_id: versions.registry_id.clone(),
             process: report.process.clone(),
             sequence: report.sequence,
             locks: own.collect(),
+            refused_writes: refused.map(|it| it.id).collect(),
             versions: changed.map(|(folder, it)| (folder.clone(), *it)).collect(),
             version_floor: versions.floor,
             changing: self
@@ -71,6 +74,69 @@ impl Registry {
             abandoned: Vec::new(),
             coordinators: Vec::new(),
         })
+    }
+
+    /// Whether a request of a guarded write is recorded, and its statement has not ended or started another attempt.
+    pub(super) fn allows(&self, process: &str, request: &WriteRequest) -> bool {
+        let mut writes = self.running_statements().filter_map(|it| it.write.as_ref());
+        safety::is_off(Safety::WriteGate)
+            || writes.any(|it| {
+                let is_granted =
+                    it.has_grant && ["", &request.receipt].contains(&it.receipt.as_str());
+                it.attempt == request.attempt
+                    && it.process == process
+                    && (is_granted || !request.asks_for_grant)
+            })
+    }
+
+    /// The running statement whose current attempt this is.
+    pub(super) fn with_current_attempt(
+        &self,
+        owner: &LockOwner,
+        attempt: &str,
+    ) -> Option<&StatementRecord> {
+        let (session, rest) = attempt.split_once('/')?;
+        let (operation, user) = rest.split_once('/')?;
+        // Clients choose their ids, so those of two users can be equal.
+        let is_of_user = |it: &StatementRecord| {
+            let session = self.records.sessions.get(&it.session_id);
+            let incarnation = session.and_then(|session| it.incarnation_in(session));
+            incarnation.is_some_and(|it| it.spark_user_id == user)
+        };
+        let mut running = self.running_statements().map(AsRef::as_ref);
+        running.find(|it: &&StatementRecord| {
+            it.operation_id == operation
+                && it.spark_session_id == session
+                && !it.waits_again
+                && is_of_user(it)
+                // A fixed server can have several addresses. All other processes speak only for themselves.
+                && (it.server == owner.server || owner.server.starts_with("sc://"))
+        })
+    }
+
+    /// The guarded writes whose server is lost, and that wait for the leader's decision.
+    pub fn lost_writes(&self) -> impl Iterator<Item = &Arc<StatementRecord>> {
+        self.running_statements()
+            .filter(|it| it.lost_write().is_some())
+    }
+
+    /// Whether a process has a lock, or the commit grant of a statement that has not ended.
+    pub fn is_needed(&self, owner: &LockOwner) -> bool {
+        !owner.locks.is_empty() || self.has_open_grant(owner)
+    }
+
+    /// Whether a table or a statement must wait for proof of death if this process is lost.
+    pub fn needs_proof(&self, owner: &LockOwner) -> bool {
+        let blocks_table = owner
+            .locks
+            .iter()
+            .any(|it| it.is_publishing && !it.name.is_empty());
+        owner.death.is_none() && (blocks_table || self.has_open_grant(owner))
+    }
+
+    fn has_open_grant(&self, owner: &LockOwner) -> bool {
+        let mut writes = self.running_statements().filter_map(|it| it.write.as_ref());
+        writes.any(|it| it.has_grant && it.process == owner.process)
     }
 
     /// The commits that a process has begun, which are abandoned if it is dead.
@@ -113,13 +179,15 @@ impl Registry {
 
     /// Whether the record of a process can go: the process has certainly ended, or has left and holds nothing.
     pub fn is_gone(&self, owner: &LockOwner) -> bool {
+        if let Some(death) = &owner.death {
+            return self.clock_ms().saturating_sub(death.at_ms) > KEEP_DEAD_MS
+                && !self.is_needed(owner);
+        }
         if !owner.server_id.is_empty() {
-            let is_removed = self.server(&owner.server_id).is_none();
-            let silence_ms = self.clock_ms().saturating_sub(owner.heard_at_ms);
-            return is_removed && (owner.locks.is_empty() || silence_ms < PROVEN_END_WITHIN_MS);
+            return self.server(&owner.server_id).is_none() && !self.is_needed(owner);
         }
         let Ok(batch) = owner.server.parse::<BatchId>() else {
-            return owner.locks.is_empty() && self.server(&owner.server).is_none();
+            return self.server(&owner.server).is_none() && !self.is_needed(owner);
         };
         match self.batch(batch) {
             Some(batch) if !batch.state().has_ended() => false,

@@ -208,10 +208,13 @@ pub(super) fn lets_start(session: &SessionRecord, statement: &StatementRecord) -
         && forwarded.is_none_or(|forwarded| forwarded.left_at_ms == 0)
 }
 
-/// Whether the statement waits for an earlier statement of its session, for another statement that runs again, or for an
-/// equal query.
+/// Whether the statement waits for an earlier statement of its session, for another statement that runs again, for an
+/// equal query, or for the outcome of its lost attempt.
 pub(super) fn waits_for_other(statement: &StatementRecord) -> bool {
-    statement.waits_for_earlier || statement.waits_for_turn || statement.followed_job().is_some()
+    statement.waits_for_earlier
+        || statement.waits_for_turn
+        || statement.followed_job().is_some()
+        || statement.lost_write().is_some()
 }
 
 /// Size of the statement's text and parameters, in bytes.

@@ -330,6 +330,7 @@ fn end_of(
     statement.completed_at_ms = now;
     statement.ended_on_node = owner;
     statement.waits_for_earlier = false;
+    statement.write = None;
     summary.outcomes_unknown += 1;
     statement
 }

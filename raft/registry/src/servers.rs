@@ -262,7 +262,8 @@ impl Registry {
                 .as_ref()
                 .is_none_or(|it| it.left_at_ms == 0);
             if has_client
-                && !waits_for_other(statement)
+                // The look-up of a commit needs a server too.
+                && (!waits_for_other(statement) || statement.is_in_doubt())
                 && let Some(room) = room.get_mut(statement.pool.as_str()).filter(|it| **it > 0)
             {
                 *room -= 1;

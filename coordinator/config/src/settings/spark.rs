@@ -35,6 +35,9 @@ pub struct Spark {
     /// File with pools in Spark's format, such as fairscheduler.xml; a missing file is an error.
     #[key(name = "config.spark.scheduler.allocation.file", one = some(local_file))]
     pub allocation_file: Option<PathBuf>,
+    /// Program that gets the host of a silent Spark server and makes sure that it is off; exit code 0 is proof of death.
+    #[key(one = some(local_file))]
+    pub fence_command: Option<PathBuf>,
     /// Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
     #[key(name = "config", default = "{}", map = insert_setting)]
     pub conf: BTreeMap<String, String>,
@@ -73,6 +76,7 @@ impl fmt::Debug for Spark {
             .field("remote", &self.remote)
             .field("scheduler_mode", &self.scheduler_mode)
             .field("allocation_file", &self.allocation_file)
+            .field("fence_command", &self.fence_command)
             .field("conf", &self.conf.keys())
             .field("catalog", &self.catalog)
             .field("launch", &self.launch)

@@ -26,7 +26,7 @@ const MAX_UNREACHABLE: Duration = Duration::from_secs(60);
 /// in any other way.
 const MAX_DOWN: Duration = Duration::from_secs(120);
 /// How long a driver may take to end by itself. Then it is killed.
-const END_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const END_TIMEOUT: Duration = Duration::from_secs(15);
 /// If a server must end before its driver's id is known, the node waits this long for the launcher to return the
 /// id. The id is needed to kill the driver.
 const SUBMISSION_TIMEOUT: Duration = Duration::from_secs(60);

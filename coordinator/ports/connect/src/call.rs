@@ -28,6 +28,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::frames::{Messages, body_of, one_message, with_prefix};
+use super::lost_writes;
 use super::operations::{OperationStream, Operations, is_reattachable};
 use super::parked;
 use super::reads::{copied_to, is_valid_upload};
@@ -91,7 +92,7 @@ pub(super) struct Call {
     pub(super) upstream: Arc<Upstream>,
     /// What the caller may do in Spark.
     pub(super) rights: StatementAccess,
-    /// The client's request, if it is a query that can run again after the loss of its Spark server.
+    /// The client's request, if it may have to be sent again after the loss of its Spark server.
     pub(super) query: Option<Bytes>,
     /// True while it is certain that no Spark server has received the call's operation.
     pub(super) is_unsent: bool,
@@ -241,6 +242,16 @@ impl Connect {
         let until = Instant::now() + MOVE_TIMEOUT;
         loop {
             let response = self.dispatch(call.clone(), message.clone()).await;
+            if response.is_err()
+                && matches!(call.method, Method::ExecutePlan | Method::ReattachExecute)
+                && let Some(record) = self.statement_of(&call)?.filter(|it| it.recovered)
+            {
+                return Ok(lost_writes::recovered(
+                    &record,
+                    &call.ids.session_id,
+                    &call.upstream,
+                ));
+            }
             let Some(loss) = loss_in(&response) else {
                 return response;
             };
@@ -286,7 +297,7 @@ impl Connect {
         }
     }
 
-    /// Runs a query again after its Spark server was lost. Returns the whole response to the client's request. If no
+    /// Runs an operation again after its Spark server was lost. Returns the whole response to the client's request. If no
     /// server is back in time for one call, the response makes the client reattach, and [`Connect::reattach`] continues.
     /// A client that cannot reattach waits in this call: it would take such a response for an empty result.
     pub(super) fn execute_again(
@@ -299,6 +310,10 @@ impl Connect {
         let connect = self.clone();
         Box::pin(async move {
             let id = call.ids.operation_id.as_deref().unwrap_or_default();
+            // A write is sent again only as a new attempt: its server may live, and may have forgotten the operation.
+            if let Some(status) = lost_writes::unless_repeatable(&call.upstream, id).await {
+                return status.into_http();
+            }
             let response = loop {
                 let response = connect
                     .dispatch_until_moved(call.clone(), message.clone())

@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use http_body_util::BodyExt as _;
 use libra_actors::spark::{MAX_OPERATION_START_TIME, SparkError, SparkErrorKind, classify};
 use libra_front::{Failure, named_pool, statement_tags};
-use libra_proto::registry::{StatementError, StatementRecord, StatementState, Written};
+use libra_proto::registry::{StatementRecord, StatementState, Written};
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};
 use libra_proto::types::{ErrorClass, JobId, cannot_set, job_property_set_by};
@@ -45,6 +45,8 @@ const END_COMMIT_TIME: Duration = Duration::from_secs(1);
 /// Clients release the responses that they have read. The releases of one operation are collected for this long, and
 /// then forwarded to Spark as one.
 const RELEASE_DELAY: Duration = Duration::from_millis(100);
+/// Pause before a client asks again for a write whose commit is being looked up.
+const RECOVERY_PAUSE: Duration = Duration::from_secs(1);
 /// For this many milliseconds after its end, an operation can be sent to Spark again: Spark still knows the
 /// operation's id, and does not run the operation twice.
 const REPLAYABLE_MS: u64 = 240_000;
@@ -95,7 +97,7 @@ impl Connect {
             }
             Kind::Work | Kind::ResourceProfile => {
                 self.check_server(&call, &operation).await?;
-                if operation.forwarded.only_reads && call.upstream.keeps_state {
+                if !operation.forwarded.starts_stream && call.upstream.keeps_state {
                     call.query = Some(message);
                 }
                 if operation.forwarded.only_reads && operation.forwarded.reattachable {
@@ -355,7 +357,8 @@ impl Connect {
         let Some(plan) = self.operations.take_plan(job) else {
             return Err(status::operation_not_found(&record.operation_id).into());
         };
-        call.rights.runs_again = record.has_run_again && !call.is_unsent;
+        call.rights.runs_again =
+            record.has_run_again && (record.write.is_some() || !call.is_unsent);
         let response = call.send(plan, Some(&record.pool)).await?;
         Ok(self.watch(&call, response, stream, reattachable))
     }
@@ -431,7 +434,13 @@ impl Connect {
                     // The session has moved just now. This error makes the call find the new server.
                     return Err(status::session_changed(&call.ids.session_id).into());
                 }
-                Err(self.end_half_read(job).await.into())
+                if record.is_in_doubt() {
+                    // Its commit may still be found.
+                    let _connected = open_stream();
+                    sleep(RECOVERY_PAUSE).await;
+                    return Ok(reattach_response());
+                }
+                Err(end_without_request(&call.upstream, &record).await.into())
             }
             // The Spark server was lost. The client sends the operation again.
             StatementState::Running if record.waits_again => {
@@ -454,7 +463,7 @@ impl Connect {
                     error.is_some_and(|it| classify(&it) == SparkErrorKind::OperationNotFound);
                 if is_unknown && has_responses && record.has_run_again {
                     // The statement has got a slot on the next server, but nobody has sent it there.
-                    return Err(self.end_half_read(job).await.into());
+                    return Err(end_without_request(&call.upstream, &record).await.into());
                 }
                 if !is_here {
                     let services = self.services.clone();
@@ -469,23 +478,6 @@ impl Connect {
             }
             _ => call.forward(&message).await,
         }
-    }
-
-    /// Ends a query that cannot run again after the loss of its Spark server. Returns the error for the client.
-    async fn end_half_read(&self, job: JobId) -> Status {
-        let error = result_lost();
-        let told = status::of_spark(&error);
-        self.services
-            .operations
-            .end_operation(
-                job,
-                StatementState::Failed,
-                Some((Written::No, error)),
-                false,
-                None,
-            )
-            .await;
-        told
     }
 
     /// Releases responses of an operation in Spark. A client that releases a whole operation while it is running has
@@ -555,7 +547,10 @@ impl Connect {
     ///
     /// # Errors
     /// When the caller's credential has expired, and the statement was not submitted with this credential.
-    fn statement_of(&self, call: &Call) -> Result<Option<Arc<StatementRecord>>, Failure> {
+    pub(super) fn statement_of(
+        &self,
+        call: &Call,
+    ) -> Result<Option<Arc<StatementRecord>>, Failure> {
         let id = call.ids.operation_id.as_deref().unwrap_or_default();
         let record = call.upstream.statement(id);
         if !call.caller.may_continue(record.as_deref()) {
@@ -573,18 +568,44 @@ fn is_ended_by_libra(record: &StatementRecord) -> bool {
         .error
         .as_ref()
         .map(|error| error.error_class.as_str());
-    let is_reset = class == Some(ErrorClass::SessionReset.name());
+    let is_reset = matches!(
+        class.and_then(ErrorClass::of_name),
+        Some(ErrorClass::SessionReset | ErrorClass::ServerLost)
+    );
     // Spark's own error would not say that the statement may have written.
     let may_have_written = record.written() == Written::Unknown;
     record.started_at_ms == 0
+        || record.recovered
         || (has_failed && (record.exceeded_limit.is_some() || is_reset || may_have_written))
 }
 
-/// The error of a query whose Spark server was lost, and whose client does not get the result of a second run.
-fn result_lost() -> StatementError {
-    ErrorClass::ResultLost.error(
-        "the Spark server was lost before the client had the whole result. The query has changed nothing: run it again",
-    )
+/// Ends an operation that cannot be sent again after the loss of its Spark server. Returns the error for the client.
+async fn end_without_request(upstream: &Upstream, record: &StatementRecord) -> Status {
+    let error = if record.is_query() {
+        ErrorClass::ResultLost.error(
+            "the Spark server was lost before the client had the whole result. The query has changed nothing: run it again",
+        )
+    } else {
+        ErrorClass::ServerLost.error(
+            "the Spark server was lost, and nothing was written. The operation does not run again, because its client has lost the coordinator that had the request",
+        )
+    };
+    let (attempt, failure) = ((JobId(record.job), ""), Some((Written::No, error)));
+    let operations = &upstream.services.operations;
+    operations
+        .end_operation(
+            attempt,
+            StatementState::Failed,
+            failure,
+            !record.waits_again,
+            None,
+        )
+        .await;
+    // The registry corrects this end if the write has got a commit grant meanwhile.
+    let ended = upstream
+        .statement(&record.operation_id)
+        .filter(|it| it.state().has_ended());
+    ended.map_or_else(status::session_moves, |it| status::ended(&it))
 }
 
 /// Cancels an operation that its client has released, unless the operation ends within a moment. Most released
@@ -597,20 +618,17 @@ async fn give_up(caller: Caller, upstream: Arc<Upstream>, record: Arc<StatementR
     let Some(now) = now.filter(|now| !now.state().has_ended()) else {
         return;
     };
-    if now.waits_again && now.has_run_again {
+    if now.waits_again && now.has_run_again && !now.is_in_doubt() {
         // Nobody has cancelled it: the client has stopped waiting for the lost server.
-        let (job, error) = (JobId(now.job), Some((Written::No, result_lost())));
-        return services
-            .operations
-            .end_operation(job, StatementState::Failed, error, false, None)
-            .await;
+        end_without_request(&upstream, &now).await;
+        return;
     }
     note_changes(&record, &upstream).await;
     if has_succeeded(&record, &upstream).await {
-        let (job, state) = (JobId(record.job), StatementState::Succeeded);
+        let (attempt, state) = (upstream.attempt_of(&record), StatementState::Succeeded);
         return services
             .operations
-            .end_operation(job, state, None, false, None)
+            .end_operation(attempt, state, None, false, None)
             .await;
     }
     let which = InterruptTarget::Operation(id.clone());

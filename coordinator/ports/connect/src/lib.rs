@@ -16,6 +16,7 @@ mod call;
 mod error_details;
 mod execute;
 mod frames;
+mod lost_writes;
 mod moved;
 mod operations;
 mod parked;

@@ -19,6 +19,7 @@ use tokio::time::{interval, sleep};
 use tonic::Status;
 
 use super::error_details::ErrorDetails;
+use super::lost_writes::is_attempt_lost;
 use super::queries::Queries;
 use super::status;
 use super::upstreams::Upstream;
@@ -225,7 +226,13 @@ impl Operations {
                     return operations
                         .services
                         .operations
-                        .end_operation(job, StatementState::Succeeded, None, false, None)
+                        .end_operation(
+                            upstream.attempt_of(&record),
+                            StatementState::Succeeded,
+                            None,
+                            false,
+                            None,
+                        )
                         .await;
                 }
             }
@@ -343,7 +350,6 @@ impl OperationStream {
         self.has_ended = true;
         let Operations { services, live, .. } = &*self.operations;
         live.clear(self.job());
-        self.operations.queries.remove(self.job());
         let (job, limits, services) = (self.job(), services.operations.clone(), services.clone());
         let (record, upstream) = (Arc::clone(&self.record), Arc::clone(&self.upstream));
         let is_cancelled = state == StatementState::Cancelled;
@@ -353,6 +359,24 @@ impl OperationStream {
         let has_no_changes = forwarded.is_some_and(|it| it.leaves_session_unchanged);
         let may_change_session = upstream.keeps_state && !only_reads;
         let committed = tokio::spawn(async move {
+            let (attempt, id) = (upstream.attempt_of(&record), &record.operation_id);
+            // A JVM that shuts down fails its jobs before it closes its port. That is a loss, not an error of the write.
+            if tells_written && upstream.keeps_state && is_attempt_lost(&upstream, id).await {
+                return Some(status::session_moves());
+            }
+            // The registry ignores the end of a lost attempt, so its client must not see it either.
+            let is_superseded = || {
+                let now = upstream
+                    .statement(id)
+                    .filter(|it| !it.is_query() && !upstream.has_run(it));
+                let is_superseded = now.is_some_and(|it| {
+                    it.has_run_again && (!it.state().has_ended() || tells_written)
+                });
+                if !is_superseded {
+                    operations.queries.remove(job);
+                }
+                is_superseded
+            };
             let changes = if may_change_session {
                 upstream.state_changes().await.map(Some)
             } else {
@@ -368,7 +392,7 @@ impl OperationStream {
                     services
                         .operations
                         .end_operation(
-                            job,
+                            attempt,
                             StatementState::Failed,
                             Some((written, error)),
                             false,
@@ -381,9 +405,9 @@ impl OperationStream {
             if state == StatementState::Succeeded {
                 services
                     .operations
-                    .end_operation(job, state, None, false, changes)
+                    .end_operation(attempt, state, None, false, changes)
                     .await;
-                return None;
+                return is_superseded().then(status::session_moves);
             }
             let spark = upstream.spark();
             let (state, error) = if is_cancelled {
@@ -396,11 +420,22 @@ impl OperationStream {
                 None => None,
             };
             let status = status.map(|it| operations.error_for_client(&it, failure.as_ref()));
+            let is_unknown = matches!(failure, Some((Written::Unknown, _)));
             let keeps_slot = spark.may_have_tasks(&record.operation_id).await;
             services
                 .operations
-                .end_operation(job, state, failure, keeps_slot, changes)
+                .end_operation(attempt, state, failure, keeps_slot, changes)
                 .await;
+            if is_superseded() {
+                return Some(status::session_moves());
+            }
+            // The gate can know that nothing was written, although Spark has not said so.
+            if let Some(ended) = upstream
+                .statement(id)
+                .filter(|it| is_unknown && it.written() == Written::No)
+            {
+                return Some(status::ended(&ended));
+            }
             if state == StatementState::Cancelled
                 && tells_written
                 && let Some(error) = services.operations.limit_error(job).await

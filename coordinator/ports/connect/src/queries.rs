@@ -1,4 +1,4 @@
-//! The requests of running queries, so that a query can run again when its Spark server is lost.
+//! The requests of running queries and writes, so that they can run again when its Spark server is lost.
 //!
 //! A client sends its request again by itself only if it has got no response at all. But Spark sends the schema and its
 //! progress long before the first row.

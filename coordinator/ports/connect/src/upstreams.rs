@@ -12,7 +12,7 @@ use libra_front::Failure;
 use libra_proto::registry::{
     Incarnation, SessionRecord, SessionState, SessionStateChange, StatementRecord,
 };
-use libra_proto::types::SessionId;
+use libra_proto::types::{JobId, SessionId};
 use libra_service::{Caller, NewClientSession, client_session_id};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -96,6 +96,11 @@ impl Upstream {
     /// can Spark know how the operation has ended.
     pub(super) fn has_run(&self, record: &StatementRecord) -> bool {
         record.spark_session_id == self.incarnation.spark_session_id
+    }
+
+    /// Names the attempt that a statement has in this Spark session.
+    pub(super) fn attempt_of(&self, record: &StatementRecord) -> (JobId, &str) {
+        (JobId(record.job), &self.incarnation.spark_session_id)
     }
 
     /// Puts the ids that the client knows into Spark's response.

@@ -226,6 +226,13 @@ impl<L: Listener> HttpBody for WatchedBody<L> {
             if let Some((wait, _)) = &mut self.held_frame {
                 let error = ready!(wait.poll_unpin(context));
                 let held_frame = self.held_frame.take().map(|(_, frame)| frame);
+                let is_lost = error
+                    .as_ref()
+                    .is_some_and(|it| it.code() == tonic::Code::Unavailable);
+                if is_lost && self.again.is_some() && self.is_before_rows() {
+                    self.is_sent_again = true;
+                    continue;
+                }
                 return match error {
                     Some(error) => self.end_with(&error),
                     None => Poll::Ready(held_frame.map(Ok)),

@@ -416,6 +416,10 @@ fn last_bytes(text: &str, max: usize) -> &str {
 
 /// A user's code can send any report, and each node keeps it in memory.
 fn check_size(report: &LockReport) -> Result<(), ServiceError> {
+    if !report.writes.is_empty() {
+        let count = report.writes.len().to_string();
+        return Err(ServiceError::invalid("writes", count, "none in a batch"));
+    }
     if report.locks.len() > MAX_LOCKS {
         let count = report.locks.len().to_string();
         return Err(ServiceError::invalid(
@@ -435,6 +439,7 @@ fn check_size(report: &LockReport) -> Result<(), ServiceError> {
     for lock in &report.locks {
         check("locks.name", &lock.name)?;
         check("locks.operation", &lock.operation)?;
+        check("locks.attempt", &lock.attempt)?;
     }
     check("process", &report.process)
 }

@@ -24,7 +24,16 @@ impl PoolService {
         let Some(identity) = identity else {
             return Ok(());
         };
-        let (user, groups) = (identity.user.as_str(), &identity.groups);
+        self.check_member(pool, identity.user.as_str(), &identity.groups)
+    }
+
+    /// Checks that the pool is open to a user who is no administrator.
+    pub(crate) fn check_member(
+        &self,
+        pool: &str,
+        user: &str,
+        groups: &[String],
+    ) -> Result<(), ServiceError> {
         let by_cluster = self.core.view(|registry| {
             let members = registry.pool(pool)?.open_to.as_ref()?;
             Some(*members == Members::default() || members.include(user, groups))

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use libra_proto::admin::{LockState, TableLock};
-use libra_proto::registry::{FreeLocks, Lock, LockOwner, SyncLocks, command};
+use libra_proto::admin::{LockState, TableLock, WaitReason, WaitingFor};
+use libra_proto::registry::{
+    FreeLocks, Lock, LockOwner, RecordDeath, StatementRecord, SyncLocks, command,
+};
 use libra_proto::types::{AbandonedCommit, JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
 use libra_raft::registry::Registry;
 use serde_json::json;
@@ -29,7 +31,11 @@ impl ServerService {
             .core
             .view(|registry| match registry.lock_owner(&owner.process) {
                 Some(known) if known.sequence >= report.sequence => false,
-                known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
+                known => {
+                    !report.locks.is_empty()
+                        || !report.writes.is_empty()
+                        || known.is_some_and(|it| !it.locks.is_empty())
+                }
             });
         let process = owner.process.clone();
         if has_news {
@@ -39,7 +45,13 @@ impl ServerService {
                 ..owner
             });
             self.core
-                .propose(caller, command::Kind::SyncLocks(SyncLocks { owner }))
+                .propose(
+                    caller,
+                    command::Kind::SyncLocks(SyncLocks {
+                        owner,
+                        writes: report.writes.clone(),
+                    }),
+                )
                 .await?;
         }
         let answer = self
@@ -107,7 +119,7 @@ impl ServerService {
         Ok(self.locks_here())
     }
 
-    /// Frees the locks of a server or a batch whose process has died. Returns whether it had some.
+    /// Takes the caller's word that a server or a batch has died. Returns whether it had locks or commit grants.
     ///
     /// # Errors
     /// When the process still renews its locks, the caller is no admin, or there is no leader.
@@ -116,9 +128,13 @@ impl ServerService {
         self.core.read_index(caller).await?;
         let now_ms = self.core.now_ms();
         let (silent, alive): (Vec<_>, Vec<_>) = self.core.view(|registry| {
+            let is_awaited = |owner: &LockOwner| {
+                let mut lost = registry.lost_writes().filter_map(|it| it.lost_write());
+                !owner.locks.is_empty() || lost.any(|it| it.process == owner.process)
+            };
             let owners = registry
                 .lock_owners()
-                .filter(|it| it.server == server && !it.locks.is_empty());
+                .filter(|it| it.server == server && it.death.is_none() && is_awaited(it));
             owners.cloned().partition(|it| is_silent(it, now_ms))
         });
         if silent.is_empty() && !alive.is_empty() {
@@ -128,7 +144,9 @@ impl ServerService {
             return Err(ServiceError::invalid("owner", server, allowed));
         }
         for owner in &silent {
-            self.core.propose(caller, free_command(owner, None)).await?;
+            self.core
+                .propose(caller, death_command(owner, "an operator has confirmed it"))
+                .await?;
             let names = owner
                 .locks
                 .iter()
@@ -163,6 +181,18 @@ impl BackgroundService {
         self.servers.sync_locks(&caller, owner, report).await
     }
 
+    /// Records the proof that a process has ended. That frees its locks.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn record_death(&self, owner: &LockOwner, proof: &str) -> Result<(), ServiceError> {
+        let caller = self.caller(Instant::now());
+        self.propose(&caller, death_command(owner, proof)).await?;
+        tracing::info!(owner = owner.server, proof, "a Spark process is dead");
+        self.warn_of_lost_locks(owner, true);
+        Ok(())
+    }
+
     /// Frees the locks of a process that has ended. With `silent_since`, only those under which it does not publish.
     ///
     /// # Errors
@@ -175,8 +205,12 @@ impl BackgroundService {
         let caller = self.caller(Instant::now());
         self.propose(&caller, free_command(owner, silent_since))
             .await?;
+        self.warn_of_lost_locks(owner, silent_since.is_none());
+        Ok(())
+    }
+
+    fn warn_of_lost_locks(&self, owner: &LockOwner, has_ended: bool) {
         if !owner.locks.is_empty() {
-            let has_ended = silent_since.is_none();
             let commits = self.view(|registry| registry.open_commits(owner));
             let names = commits
                 .into_iter()
@@ -190,7 +224,6 @@ impl BackgroundService {
                 "Spark has lost locks of tables"
             );
         }
-        Ok(())
     }
 }
 
@@ -215,6 +248,13 @@ fn free_command(owner: &LockOwner, silent_since: Option<u64>) -> command::Kind {
     })
 }
 
+fn death_command(owner: &LockOwner, proof: &str) -> command::Kind {
+    command::Kind::RecordDeath(RecordDeath {
+        process: owner.process.clone(),
+        proof: proof.to_owned(),
+    })
+}
+
 fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
     u128::from(now_ms.saturating_sub(owner.heard_at_ms)) > LOCK_TIMEOUT.as_millis()
 }
@@ -232,10 +272,34 @@ fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64
         state: state.into(),
         owner: owner.server.clone(),
         job_id: job.as_ref().map(JobId::to_string).unwrap_or_default(),
-        owner_is_silent: now_ms.is_some_and(|now_ms| is_silent(owner, now_ms)),
+        owner_is_silent: owner.death.is_none()
+            && now_ms.is_some_and(|now_ms| is_silent(owner, now_ms)),
         requested_at_ms: lock.requested_at_ms,
         owner_location: owner.location.clone(),
     }
+}
+
+/// What a statement waits for whose server was lost during its commit. `None` for all other statements.
+pub(crate) fn waiting_for_recovery(
+    registry: &Registry,
+    statement: &StatementRecord,
+) -> Option<WaitingFor> {
+    let write = statement.lost_write().filter(|it| it.has_grant)?;
+    let LockOwner { server, death, .. } = registry.lock_owner(&write.process)?;
+    let message = match death {
+        Some(death) => format!(
+            "{server} is dead ({}). Libra looks for the commit in the table's log",
+            death.proof
+        ),
+        None => format!(
+            "{server} may still commit. If its process has ended, an operator can confirm that: libra admin locks release {server}"
+        ),
+    };
+    Some(WaitingFor {
+        reason: WaitReason::Recovery.into(),
+        message,
+        ..WaitingFor::default()
+    })
 }
 
 /// Says which server or batch has the lock that an operation waits for. Empty if it waits for none in the registry.
@@ -244,6 +308,12 @@ pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
     let before = own.flat_map(|(_, lock)| registry.locks_before(lock));
     match before.min_by_key(|(_, lock)| lock.ticket) {
         None => String::new(),
+        Some((owner, _)) if owner.death.is_some() => {
+            format!(
+                "{} has died in a commit. Its lock ends when the outcome is known",
+                owner.server
+            )
+        }
         // The waiter renews its own lock, so the clock of the registry moves.
         Some((owner, _)) if is_silent(owner, registry.clock_ms()) => format!(
             "{} has the lock and does not answer. An operator can help: libra admin doctor",

@@ -6,6 +6,7 @@ pub(crate) mod history;
 pub(crate) mod operations;
 pub(crate) mod profile;
 pub(crate) mod reuse;
+mod second_attempt;
 pub(crate) mod submit;
 pub(crate) mod tags;
 pub(crate) mod usage;

@@ -252,10 +252,10 @@ impl OperationService {
 
     /// Commits how an operation has ended. Has no effect if the registry already knows the end. `failure`: its error, and
     /// what it has written. `keeps_slot`: whether Spark may still run tasks of the operation. `session_state`: what the
-    /// operation has changed in its session.
+    /// operation has changed in its session. `spark_session_id` names the attempt; empty = the current one.
     pub async fn end_operation(
         &self,
-        job: JobId,
+        (job, spark_session_id): (JobId, &str),
         state: StatementState,
         failure: Option<(Written, StatementError)>,
         keeps_slot: bool,
@@ -274,6 +274,7 @@ impl OperationService {
                 error: error.clone(),
                 written: written.unwrap_or_default().into(),
                 needs_cleanup: keeps_slot,
+                spark_session_id: spark_session_id.to_owned(),
                 session_state: session_state.clone(),
                 ..Finish::default()
             })

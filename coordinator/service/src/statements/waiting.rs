@@ -10,7 +10,7 @@ use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::{self, Registry, holds_slot};
 
 use crate::spark::group_load::GroupLoad;
-use crate::spark::locks::describe_wait;
+use crate::spark::locks::{describe_wait, waiting_for_recovery};
 use crate::{BackgroundService, StatementService};
 
 impl StatementService {
@@ -76,6 +76,7 @@ impl StatementService {
         let running = running.filter(|it| it.state() == StatementState::Running);
         let running = running.filter_map(|record| {
             let waiting_for = waiting_after_skip(record)
+                .or_else(|| waiting_for_recovery(registry, record))
                 .or_else(|| self.waiting_for_table(registry, record))
                 .or_else(|| self.waiting_for_ended(registry, record))
                 .or_else(|| self.waiting_for_core(registry, record))?;

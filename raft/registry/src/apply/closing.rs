@@ -61,6 +61,10 @@ impl Step<'_> {
         });
         for job in self.active_jobs(id) {
             self.cancel_one(job);
+            // The look-up of a commit needs the session.
+            if self.statement(job).is_ok_and(|it| it.is_in_doubt()) {
+                self.end(job, End::cancelled());
+            }
         }
         if !is_opened {
             self.end_left_behind(id, "its session was closed", |_| true);

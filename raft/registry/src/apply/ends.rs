@@ -16,10 +16,10 @@ const NO_EPOCH: u64 = 0;
 /// How a statement has ended.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct End {
-    state: StatementState,
-    result: Option<ResultManifest>,
-    error: Option<StatementError>,
-    written: Written,
+    pub(super) state: StatementState,
+    pub(super) result: Option<ResultManifest>,
+    pub(super) error: Option<StatementError>,
+    pub(super) written: Written,
 }
 
 impl End {
@@ -64,6 +64,14 @@ impl Step<'_> {
         let statement = self.statement(job)?;
         self.session_at(&statement.session_id, command.epoch)?;
         let end = end_of(statement, command)?;
+        // A lost server can wake up, and answer. Only its success counts, and only before the next attempt.
+        let is_current =
+            ["", &statement.spark_session_id].contains(&command.spark_session_id.as_str());
+        let counts =
+            is_current || (statement.waits_again && end.state == StatementState::Succeeded);
+        if statement.write.is_some() && !counts {
+            return Ok(done(false));
+        }
         match statement.state() {
             StatementState::Running => {}
             StatementState::Queued | StatementState::Unspecified => {
@@ -106,6 +114,7 @@ impl Step<'_> {
         let Ok(statement) = self.statement(job) else {
             return;
         };
+        let end = Self::corrected_by_grant(statement, end);
         // A follower can end with the statement before it in the caller's list.
         if statement.state().has_ended() || !may_become(statement, end.state) {
             return;
@@ -113,7 +122,10 @@ impl Step<'_> {
         let (id, has_run_again) = (statement.session_id.clone(), statement.has_run_again);
         let owner = self.session(&id).map_or(0, |session| session.owner_node);
         let written = written_of(statement, &end);
-        let error = end.error.map(|it| self.with_open_commit(job, it));
+        let error = end.error.map(|it| self.with_open_commit(statement, it));
+        if let Some(write) = statement.write.clone() {
+            self.free_locks_of(&write, false);
+        }
         self.registry.update_statement(job, |statement| {
             statement.set_state(end.state);
             statement.set_written(written);
@@ -125,6 +137,7 @@ impl Step<'_> {
             statement.waits_for_turn = false;
             statement.waits_for_earlier = false;
             statement.access = None;
+            statement.write = None;
             if let Some(reuse) = statement.reuse.as_mut().filter(|it| it.followed_job != 0) {
                 (reuse.followed_job, reuse.key) = Default::default();
             }

@@ -4,7 +4,8 @@
 //! of the folders that it has changed.
 
 use libra_proto::registry::{
-    FolderVersions, FreeLocks, Lock, LockOwner, StatementError, SyncLocks,
+    Death, FolderVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordDeath, StatementError,
+    StatementRecord, SyncLocks,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
 use prost::Message as _;
@@ -43,9 +44,12 @@ impl Step<'_> {
             .iter()
             .map(|it| self.job_of(reported, it))
             .collect();
-        let records = &mut self.registry.records;
-        let owners = &mut records.lock_owners;
-        let of_server = owners.values().filter(|it| it.server == reported.server);
+        let launched = self.registry.server(&reported.server_id);
+        let submission = launched.and_then(|it| Some(it.launch.as_ref()?.submission.clone()));
+        let owners = &self.registry.records.lock_owners;
+        let of_server = owners
+            .values()
+            .filter(|it| it.server == reported.server && it.death.is_none());
         match owners.get(&reported.process) {
             Some(known) if known.sequence >= reported.sequence => return Ok(done(false)),
             None if of_server.count() >= MAX_PROCESSES_PER_SERVER => {
@@ -53,6 +57,15 @@ impl Step<'_> {
             }
             _ => {}
         }
+        let mut refused = Vec::new();
+        for request in &command.writes {
+            self.pass_gate(reported, request);
+            if !self.registry.allows(&reported.process, request) {
+                refused.push(&request.attempt);
+            }
+        }
+        let records = &mut self.registry.records;
+        let owners = &mut records.lock_owners;
         let versions = records.folder_versions.get_or_insert_default();
         let earlier = owners.remove(&reported.process).unwrap_or_default();
         let mut before = earlier.locks;
@@ -61,7 +74,7 @@ impl Step<'_> {
             let is_same = |it: &Lock| it.id == lock.id && [0, it.ticket].contains(&lock.ticket);
             if let Some(position) = before.iter().position(is_same) {
                 let mut known = before.swap_remove(position);
-                known.is_publishing |= lock.is_publishing;
+                known.is_publishing |= lock.is_publishing && !refused.contains(&&lock.attempt);
                 locks.push(known);
             } else if lock.ticket == 0 {
                 versions.last_ticket += 1;
@@ -76,10 +89,12 @@ impl Step<'_> {
             // Otherwise the lock was freed. Others may have changed the table since, so it never comes back.
         }
         raise_versions(versions, before);
+        // A new report takes a recorded death back: an operator may have been wrong. Libra asks for proof again.
         let owner = LockOwner {
             locks,
             heard_at_ms: self.now,
             location: location.unwrap_or(earlier.location),
+            submission: submission.unwrap_or(earlier.submission),
             ..reported.clone()
         };
         owners.insert(owner.process.clone(), owner);
@@ -109,25 +124,89 @@ impl Step<'_> {
 
     /// Adds the tables that a statement was committing to, and the owner of their locks, to the error of a statement
     /// whose outcome is unknown.
-    pub(super) fn with_open_commit(&self, job: JobId, mut error: StatementError) -> StatementError {
-        if error.error_class != ErrorClass::OutcomeUnknown.name() {
+    pub(super) fn with_open_commit(
+        &self,
+        statement: &StatementRecord,
+        mut error: StatementError,
+    ) -> StatementError {
+        if error.error_class != ErrorClass::OutcomeUnknown.name() || statement.waits_again {
             return error;
         }
         let owners = self.registry.lock_owners();
         let mut commits = owners.flat_map(|it| self.registry.open_commits(it));
-        if let Some(commit) = commits.find(|it| it.job_id == job.to_string()) {
-            let names = Vec::from_iter(commit.names.into_iter().take(MAX_NAMES_IN_ERROR));
-            error.message = format!(
-                "{}. It had begun to commit to {}, so a table of plain files may be half written. {} had the lock at that time: see `libra admin locks list`",
-                error.message.trim_end_matches('.'),
-                names.join(" and "),
-                commit.owner
-            );
-        }
+        let commit = commits.find(|it| it.job_id == JobId(statement.job).to_string());
+        let (mut names, owner) = match (commit, &statement.write) {
+            (Some(it), _) => (Vec::from_iter(it.names), it.owner),
+            // Proof of death can free the locks before the statement ends.
+            (None, Some(it)) if !it.has_receipt() && !it.targets.is_empty() => {
+                (it.targets.clone(), statement.server.clone())
+            }
+            (None, _) => return error,
+        };
+        names.truncate(MAX_NAMES_IN_ERROR);
+        error.message = format!(
+            "{}. It had begun to commit to {}, so a table of plain files may be partly written. {owner} had the lock at that time: see `libra admin locks list`",
+            error.message.trim_end_matches('.'),
+            names.join(" and "),
+        );
         error
     }
 
+    pub(super) fn record_death(&mut self, command: &RecordDeath) -> Outcome {
+        let owner = self.registry.records.lock_owners.get_mut(&command.process);
+        let Some(owner) = owner.filter(|it| it.death.is_none()) else {
+            return Ok(done(false));
+        };
+        owner.death = Some(Death {
+            proof: command.proof.clone(),
+            at_ms: self.now,
+        });
+        self.free_locks_of_dead(&command.process, is_on_remote_commit_file);
+        Ok(done(true))
+    }
+
+    /// Keeps the locks that `stays` selects, and those of commits that are still being looked up.
+    fn free_locks_of_dead(&mut self, process: &str, stays: fn(&Lock) -> bool) {
+        let writes = self
+            .registry
+            .running_statements()
+            .filter_map(|it| it.write.as_ref());
+        let open: Vec<_> = writes
+            .filter(|it| it.has_receipt())
+            .map(|it| it.attempt.clone())
+            .collect();
+        self.take_locks(process, |it| {
+            !it.is_publishing || !(stays(it) || open.contains(&it.attempt))
+        });
+    }
+
+    /// Frees those locks of an attempt that is over under which it can no longer change anything.
+    /// `is_decided`: its commit was found, or can no longer land.
+    pub(super) fn free_locks_of(&mut self, write: &GuardedWrite, is_decided: bool) {
+        let owner = self.registry.lock_owner(&write.process);
+        let is_dead = owner.is_some_and(|it| it.death.is_some());
+        self.take_locks(&write.process, |it| {
+            // Without a grant, an attempt can still be deleting the leftovers of a dead writer.
+            let is_unused = !write.has_grant && (!it.is_publishing || it.name.is_empty());
+            it.attempt == write.attempt
+                && (is_unused || (is_dead && (is_decided || !is_on_remote_commit_file(it))))
+        });
+    }
+
+    fn take_locks(&mut self, process: &str, is_freed: impl Fn(&Lock) -> bool) {
+        let records = &mut self.registry.records;
+        if let Some(owner) = records.lock_owners.get_mut(process) {
+            let freed = owner.locks.extract_if(.., |it| is_freed(it)).collect();
+            raise_versions(records.folder_versions.get_or_insert_default(), freed);
+        }
+    }
+
     pub(super) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {
+        let owner = self.registry.lock_owner(&command.process);
+        if owner.is_some_and(|it| it.death.is_some() && Some(it.sequence) == command.silent_since) {
+            self.free_locks_of_dead(&command.process, |_| false);
+            return Ok(done(true));
+        }
         let records = &mut self.registry.records;
         let owners = &mut records.lock_owners;
         let freed: Vec<Lock> = match (command.silent_since, owners.get_mut(&command.process)) {
@@ -141,6 +220,11 @@ impl Step<'_> {
         raise_versions(records.folder_versions.get_or_insert_default(), freed);
         Ok(done(has_changed))
     }
+}
+
+/// Delta writes such a file unconditionally. So a late request of a dead process would overwrite the next writer's commit.
+fn is_on_remote_commit_file(lock: &Lock) -> bool {
+    lock.name.contains("/_delta_log/") && !lock.name.starts_with("file:")
 }
 
 fn raise_versions(versions: &mut FolderVersions, ended: Vec<Lock>) {

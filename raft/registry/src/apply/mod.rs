@@ -32,6 +32,7 @@ mod submit;
 mod tokens;
 mod usage;
 mod users;
+mod writes;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -248,6 +249,8 @@ impl Step<'_> {
             Kind::ReportReuse(command) => self.report_reuse(command),
             Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
+            Kind::RecordDeath(command) => self.record_death(command),
+            Kind::ResolveWrite(command) => self.resolve_write(command),
         }
     }
 

@@ -108,6 +108,13 @@ impl Step<'_> {
         });
         for job in self.active_jobs(id) {
             let waiting = self.statement(job).ok().filter(|it| waits_for_slot(it));
+            if waiting.is_some_and(|it| it.write.is_some()) {
+                // Its commit may still be found. Otherwise it fails before its second attempt.
+                self.registry
+                    .update_statement(job, |it| it.state_at_start = None);
+                self.statement_changed(job, id);
+                continue;
+            }
             let Some(user) = waiting.map(|it| it.user.clone()) else {
                 continue;
             };
@@ -165,7 +172,7 @@ impl Step<'_> {
             waits_for_slot(it)
                 || it.left_behind_in.is_some()
                 || command.left_behind.contains(&it.job)
-                || (only_reads(it) && !has_intent(it))
+                || (it.is_query() && !has_intent(it))
         })
     }
 
@@ -174,7 +181,6 @@ impl Step<'_> {
     pub(super) fn continue_statements(&mut self, command: &ResetSession, to: &str) {
         let session = self.session(&command.session_id);
         let incarnation = session.ok().and_then(|it| it.incarnation.clone());
-        let last_change = self.last_state_change(&command.session_id);
         for job in self.active_jobs(&command.session_id) {
             let Ok(statement) = self.statement(job) else {
                 continue;
@@ -187,13 +193,17 @@ impl Step<'_> {
             if runs && command.is_drain && command.left_behind.contains(&job.0) {
                 self.registry.update_statement(job, |statement| {
                     statement.left_behind_in = incarnation.clone().map(Box::new);
-                    statement.left_at_change = last_change;
                 });
                 self.statement_changed(job, &command.session_id);
                 continue;
             }
-            let was_sent = !command.is_drain && !command.never_sent.contains(&job.0);
-            if runs && was_sent && !may_run_again(statement) {
+            let has_reported = statement
+                .write
+                .as_ref()
+                .is_some_and(|it| !it.attempt.is_empty());
+            let was_sent =
+                has_reported || (!command.is_drain && !command.never_sent.contains(&job.0));
+            if runs && was_sent && !may_run_again(statement) && !statement.is_recoverable() {
                 let moves = statement.server != to;
                 self.end(job, server_lost(&command.reason));
                 if moves {
@@ -209,6 +219,9 @@ impl Step<'_> {
                 to.clone_into(&mut statement.server);
                 statement.spark_session_id.clear();
             });
+            if runs && was_sent {
+                self.lose_write(job);
+            }
             self.statement_changed(job, &command.session_id);
             self.release_followers(job);
         }
@@ -244,8 +257,8 @@ impl Step<'_> {
         }
     }
 
-    /// Like [`Self::end_left_behind`], for a server that is lost. Queries run again where the session is now, unless a
-    /// later statement may have changed what their text means.
+    /// Like [`Self::end_left_behind`], for a server that is lost. Queries and guarded writes continue where the session is
+    /// now, unless a later statement may have changed what their text means.
     pub(super) fn lose_left_behind(
         &mut self,
         id: &str,
@@ -274,8 +287,8 @@ impl Step<'_> {
             self.statement(*job).is_ok_and(|it| {
                 it.left_behind_in.is_some()
                     && is_lost(it)
-                    && may_run_again(it)
-                    && it.left_at_change == last_change
+                    && (it.is_recoverable()
+                        || (may_run_again(it) && it.state_at_start == Some(last_change)))
             })
         });
         for job in &queries {
@@ -285,6 +298,7 @@ impl Step<'_> {
                 it.server.clone_from(&server);
                 it.spark_session_id.clear();
             });
+            self.lose_write(*job);
             self.statement_changed(*job, id);
             self.release_followers(*job);
         }
@@ -300,7 +314,7 @@ impl Step<'_> {
     }
 
     /// The number of the last change of the session's state.
-    fn last_state_change(&self, id: &str) -> u64 {
+    pub(super) fn last_state_change(&self, id: &str) -> u64 {
         let state = self.registry.records.session_states.get(id);
         state.map_or(0, |it| it.last)
     }
@@ -365,13 +379,8 @@ fn server_lost(reason: &str) -> End {
 /// Whether a statement that has lost its Spark server can run again. It must be read-only, and can be rerun only once.
 fn may_run_again(statement: &StatementRecord) -> bool {
     // A Thrift client that has got rows of the first run must not go on with those of a second one.
-    only_reads(statement)
+    statement.is_query()
         && statement.cursor.is_none()
         && !statement.has_run_again
         && !has_intent(statement)
-}
-
-fn only_reads(statement: &StatementRecord) -> bool {
-    let forwarded = statement.forwarded.as_ref();
-    statement.only_reads || forwarded.is_some_and(|it| it.only_reads)
 }

@@ -37,8 +37,13 @@ impl Step<'_> {
         let id = statement.session_id.clone();
         let spark_session_id = incarnation.spark_session_id.clone();
         let replicas = self.registry.replicas_for(job, session.owner_node, &[]);
-        let now = self.now;
+        if self.end_if_session_differs(job) {
+            return false;
+        }
+        let (now, last_change) = (self.now, self.last_state_change(&id));
         self.registry.update_statement(job, |statement| {
+            statement.attempts = 1 + u32::from(statement.has_run_again);
+            statement.state_at_start = Some(last_change);
             statement.set_state(StatementState::Running);
             statement.waits_again = false;
             statement.started_at_ms = now;
@@ -84,7 +89,7 @@ impl Step<'_> {
         if statement.state().has_ended() || statement.cancel_requested_at_ms != 0 {
             return;
         }
-        let waits = waits_for_slot(statement);
+        let waits = waits_for_slot(statement) && !statement.is_in_doubt();
         let id = statement.session_id.clone();
         let requester = self.requester();
         self.registry.update_statement(job, |statement| {
@@ -127,7 +132,7 @@ impl Step<'_> {
             self.cancel_one(job);
             return true;
         }
-        let waits = waits_for_slot(statement);
+        let waits = waits_for_slot(statement) && !statement.is_in_doubt();
         let id = statement.session_id.clone();
 
         self.registry.update_statement(job, |statement| {

@@ -346,6 +346,8 @@ impl Step<'_> {
                 .unwrap_or_default(),
             submitted_at_ms: self.now,
             started_at_ms: if starts { self.now } else { 0 },
+            attempts: starts.into(),
+            state_at_start: starts.then(|| self.last_state_change(&command.session_id)),
             completed_at_ms: if state.has_ended() { self.now } else { 0 },
             error: command.failed.as_deref().cloned(),
             forwarded: self.new_forwarded(command),

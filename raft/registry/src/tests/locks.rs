@@ -1,7 +1,9 @@
 //! The locks of tables, and the versions of folders.
 
 use libra_proto::registry::command::Kind;
-use libra_proto::registry::{Finish, FreeLocks, Lock, LockOwner, Mode, StatementState, SyncLocks};
+use libra_proto::registry::{
+    Finish, FreeLocks, Lock, LockOwner, Mode, RecordDeath, StatementState, SyncLocks,
+};
 use libra_proto::types::{LockAnswer, LockReport};
 
 use super::bench::{Bench, error, finish};
@@ -46,7 +48,10 @@ pub(super) fn sync<const N: usize>(process: &str, sequence: u64, locks: [Lock; N
         locks: locks.into(),
         ..LockOwner::default()
     });
-    Kind::SyncLocks(SyncLocks { owner })
+    Kind::SyncLocks(SyncLocks {
+        owner,
+        writes: Vec::new(),
+    })
 }
 
 fn free(process: &str, silent_since: Option<u64>) -> Kind {
@@ -158,18 +163,23 @@ fn a_forgotten_folder_never_gets_an_earlier_version() {
 }
 
 #[test]
-fn a_server_that_was_only_given_up_keeps_its_lock() {
+fn the_lock_on_a_commit_file_in_an_object_store_outlasts_the_death_of_its_owner() {
     let mut bench = bench();
-    let owner = LockOwner {
-        server_id: "removed".to_owned(),
-        locks: vec![publishing()],
-        heard_at_ms: bench.now,
-        ..LockOwner::default()
-    };
-    assert!(bench.registry.is_gone(&owner));
-    bench.now += 60_000;
-    bench.done(sync("other", 1, []));
-    assert!(!bench.registry.is_gone(&owner));
+    let locks = ["s3a://b/t/_delta_log/1.json", "s3a://b/u/"].map(|name| Lock {
+        is_publishing: true,
+        ..lock(name, true)
+    });
+    bench.done(sync("a", 1, locks));
+    bench.done(Kind::RecordDeath(RecordDeath {
+        process: "a".to_owned(),
+        proof: "any".to_owned(),
+    }));
+    assert_eq!(
+        Vec::from_iter(answer(&bench, "a").locks.iter().map(|it| it.ticket)),
+        [1]
+    );
+    bench.done(free("a", Some(1)));
+    assert_eq!(answer(&bench, "a").locks, []);
 }
 
 #[test]

@@ -41,4 +41,5 @@ mod tokens;
 mod usage;
 mod users;
 mod waiting;
+mod writes;
 mod written;

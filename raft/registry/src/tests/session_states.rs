@@ -7,7 +7,7 @@ use libra_proto::types::{EntryState, JobId};
 use super::bench::*;
 use super::fixed_servers::seed;
 
-fn change(since: u64, kept: &[u64], numbers: &[u64]) -> SessionStateChange {
+pub(super) fn change(since: u64, kept: &[u64], numbers: &[u64]) -> SessionStateChange {
     let object = |number: &u64| SessionObject {
         number: *number,
         kind: "view".to_owned(),
@@ -25,7 +25,7 @@ fn change(since: u64, kept: &[u64], numbers: &[u64]) -> SessionStateChange {
     }
 }
 
-fn note(change: SessionStateChange) -> Kind {
+pub(super) fn note(change: SessionStateChange) -> Kind {
     Kind::NoteSessionState(NoteSessionState {
         session_id: "a".to_owned(),
         change: Some(change),
@@ -33,7 +33,7 @@ fn note(change: SessionStateChange) -> Kind {
 }
 
 /// Two slots and two servers. The state of the session `a` is kept.
-fn bench() -> Bench {
+pub(super) fn bench() -> Bench {
     let mut bench = Bench::new(Mode::Isolated, 2);
     bench.done(seed(&[SERVER, OTHER].map(ServerRecord::fixed)));
     bench.done(create("a", "spark-a"));
@@ -51,7 +51,7 @@ fn query(operation: &str) -> Kind {
     })
 }
 
-fn move_to(server: &str) -> ResetSession {
+pub(super) fn move_to(server: &str) -> ResetSession {
     let Kind::ResetSession(reset) = reset("a", 1, "spark-a", "spark-b") else {
         unreachable!();
     };
@@ -62,7 +62,7 @@ fn move_to(server: &str) -> ResetSession {
 }
 
 /// Opens the session after its first move.
-fn open_moved(not_restored: &str) -> Kind {
+pub(super) fn open_moved(not_restored: &str) -> Kind {
     Kind::OpenSession(OpenSession {
         keeps_state: true,
         not_restored: not_restored.to_owned(),

@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{Api, Libra, Metastore, SparkServer, until};
+use libra_tests::harness::{
+    Api, Cluster, Libra, Metastore, ProcessOptions, Profile, SparkServer, until,
+};
+use libra_tests::scene::NOWHERE;
 use serde_json::json;
 
 use super::{compile_file_system, on_file_system};
@@ -19,8 +22,8 @@ async fn metrics(api: &Api) -> Result<String> {
         .text())
 }
 
-/// Creates the table `pay` in `folder`, and kills Spark while an OVERWRITE has moved the old files aside. Returns the job id.
-async fn kill_spark_in_commit(api: &Api, spark: &mut SparkServer, folder: &Path) -> Result<String> {
+/// Creates the table `pay` in `folder`, and returns the job id of an OVERWRITE that has moved the old files aside.
+async fn begin_slow_commit(api: &Api, folder: &Path) -> Result<String> {
     for sql in [
         "CREATE TABLE pay USING parquet AS SELECT id FROM range(0, 10, 1, 1)",
         "CREATE TABLE pay_too USING parquet AS SELECT 1L AS id",
@@ -41,7 +44,6 @@ async fn kill_spark_in_commit(api: &Api, spark: &mut SparkServer, folder: &Path)
         Ok(files.any(|it| it.file_name().to_string_lossy().starts_with("slow")))
     })
     .await?;
-    spark.kill()?;
     Ok(write)
 }
 
@@ -63,7 +65,8 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     );
     let node = Libra::on(&dead).start().await?;
     let api = &node.api;
-    let write = kill_spark_in_commit(api, &mut dying, &folder).await?;
+    let write = begin_slow_commit(api, &folder).await?;
+    dying.kill()?;
     ensure!(has_replaced_files(&folder)?, "the old files are lost");
     admin(&node, &format!("servers add {}", other.address())).await?;
     let error = api
@@ -73,7 +76,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         .context("no error")?;
     contains_all(
         &error.message,
-        &["spark_catalog.default.pay", "half written", &dead],
+        &["spark_catalog.default.pay", "partly written", &dead],
     )?;
 
     queries_of_the_table_fail(api, &folder, &[HALF_WRITTEN, &dead, &write]).await?;
@@ -123,6 +126,65 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     )?;
 
     doctor_names_a_dead_metastore(&node, &mut metastore).await
+}
+
+#[tokio::test]
+async fn long_real_a_launched_server_that_dies_in_a_commit_needs_no_operator() -> Result<()> {
+    let (classes, metastore) = (compile_file_system()?, Metastore::start().await?);
+    let conf = json!({
+        "spark.driver.extraClassPath": classes.path(),
+        "spark.hadoop.fs.file.impl": "SlowFileSystem",
+    });
+    let options = ProcessOptions {
+        env: vec![("SPARK_LOCAL_IP".to_owned(), "127.0.0.1".to_owned())],
+        ..ProcessOptions::default()
+    };
+    let cluster = metastore.configure_exclusive_servers(Cluster::on(NOWHERE).isolated(2));
+    let cluster = cluster
+        .set("spark.launch.config", conf)
+        .process_options(1, options);
+    let cluster = cluster.nodes(1).profile(Profile::Patient).start().await?;
+    let api = cluster.api(1)?;
+    let process = run(api, "SELECT reflect('java.lang.ProcessHandle', 'current')")
+        .await?
+        .rows();
+    let folder = Path::new(&metastore.warehouse()).join("pay");
+    let committing = begin_slow_commit(api, &folder).await?;
+    let repair = begin(api, "INSERT OVERWRITE pay VALUES (7)").await?;
+    until(
+        "the second write to wait for the table",
+        TIME_LIMIT,
+        || async {
+            Ok(api
+                .statement(&repair)
+                .await?
+                .waiting_for
+                .is_some_and(|it| it.table.is_some()))
+        },
+    )
+    .await?;
+    let process = process[0][0].as_str().context("no process id")?;
+    ensure!(
+        std::process::Command::new("kill")
+            .args(["-9", process])
+            .status()?
+            .success()
+    );
+
+    let error = api
+        .ended(&committing, TIME_LIMIT)
+        .await?
+        .error
+        .context("no error")?;
+    contains_all(&error.message, &["partly written", "/pay/"])?;
+    finish(api, &repair).await?;
+    run(
+        api,
+        "SELECT assert_true(collect_list(id) = array(7)) FROM pay",
+    )
+    .await?;
+    ensure!(api.statement(&repair).await?.attempts == 2);
+    Ok(())
 }
 
 async fn queries_of_the_table_fail(api: &Api, folder: &Path, words: &[&str]) -> Result<()> {

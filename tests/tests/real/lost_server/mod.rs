@@ -46,7 +46,10 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
 
     let mut command = pyspark()?;
     command.args([SCRIPT, node.api.base()]);
-    command.args([node.connect(), node.flight()].map(|port| format!("127.0.0.1:{port}")));
+    command.args(
+        [node.connect(), node.flight(), node.thrift(), node.livy()]
+            .map(|port| format!("127.0.0.1:{port}")),
+    );
     command.arg(folder.path()).arg(losses.to_string()).arg(form);
     let mut users = GroupProcess::start("users", command, &folder.path().join("log"))?;
     until_printed(&mut users, "busy", 1).await?;
@@ -58,7 +61,10 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
     admin(&node, &format!("servers drain {drained}"))
         .await?
         .expect(0)?;
-    until_printed(&mut users, "ready", 1).await?;
+    until_printed(&mut users, "drained", 1).await?;
+    admin(&node, "settings set scheduler.slots 20")
+        .await?
+        .expect(0)?;
     admin(&node, &format!("servers undrain {drained}"))
         .await?
         .expect(0)?;

@@ -1,4 +1,4 @@
-"""Users whose Spark servers are killed: `notebook.py REST CONNECT FLIGHT FOLDER LOSSES`.
+"""Users whose Spark servers are killed: `notebook.py REST CONNECT FLIGHT THRIFT LIVY FOLDER LOSSES`.
 
 They have a session each: through PySpark, ADBC, REST, Flight SQL, and with `--long` JDBC. First they print `busy`, and
 somebody drains their server. Before each loss they print `ready`. Then somebody
@@ -21,10 +21,11 @@ import pyspark
 from libra_kit import IS_LONG, JdbcShell, Rest, fails, spark_session, wait_until
 from pyspark.sql import functions as F
 from pyspark.sql.types import LongType
+from writers import Writers
 
 REST, CONNECT, FLIGHT = sys.argv[1:4]
-FOLDER = pathlib.Path(sys.argv[4])
-LOSSES = int(sys.argv[5])
+FOLDER = pathlib.Path(sys.argv[6])
+LOSSES = int(sys.argv[7])
 api = Rest(REST)
 # SQL that changes a session, with a query that depends on it.
 SQL = [
@@ -122,8 +123,7 @@ def views_have_the_same_rows():
     assert spark.table("random").collect() == RANDOM
 
 
-SLOW = "reflect('java.lang.Thread', 'sleep', 5000L) = 'null'"
-UNTIL_KILLED = SLOW.replace("5000L", "600000L")
+UNTIL_KILLED = "reflect('java.lang.Thread', 'sleep', 600000L) = 'null'"
 ends = {}
 # `reflect` is code, which may have effects. Only the first session says that its code has none.
 spark.conf.set("spark.libra.repeatQueriesWithCode", "true")
@@ -152,7 +152,7 @@ def read_carefully():
 
 def read_slowly():
     """The schema is as long as a response with rows."""
-    wide = spark.sql(f"SELECT count(*) AS n, 1 AS {'x' * 5000} FROM range(2) WHERE {SLOW}")
+    wide = spark.sql(f"SELECT count(*) AS n, 1 AS {'x' * 5000} FROM ({writers.row('read')})")
     ends["read"] = wide.collect()[0].n
 
 
@@ -165,7 +165,7 @@ def read_half():
 def write_slowly():
     written = FOLDER / "written"
     insert = f"INSERT OVERWRITE DIRECTORY '{written}' USING parquet SELECT id FROM range(2) WHERE {UNTIL_KILLED}"
-    ends["write"] = fails(lambda: spark.sql(insert))
+    ends["write"] = fails(lambda: careful.sql(insert))
 
 
 def read_everything():
@@ -234,6 +234,8 @@ spark.range(1).createTempView("dropped")
 spark.sql("DROP VIEW dropped")
 work_during_drain()
 views_have_the_same_rows()
+print("drained", flush=True)
+writers = Writers(FOLDER, *sys.argv[1:6])
 for _ in range(LOSSES):
     wait_until("the next server", lambda: not (FOLDER / "killed").exists(), seconds=600)
     ends.clear()
@@ -252,6 +254,7 @@ for _ in range(LOSSES):
     for thread in threads[1:]:
         thread.start()
     wait_until("all run, and one has reattached", lambda: count("running") >= len(threads) and reattached.is_set())
+    writers.begin()
     print("ready", flush=True)
     wait_until("the kill", (FOLDER / "killed").exists, seconds=600)
     began = time.monotonic()
@@ -259,8 +262,9 @@ for _ in range(LOSSES):
     print(f"first cell after {time.monotonic() - began:.1f} s", flush=True)
     for thread in threads:
         thread.join()
-    # A read runs again. Nobody knows whether a write has run.
-    assert ends["read"] == 2, ends
+    writers.check()
+    # A read runs again. Nobody knows what the code of a write has done.
+    assert ends["read"] == 1, ends
     assert "LIBRA_OUTCOME_UNKNOWN" in ends["write"], ends
     assert "LIBRA_OUTCOME_UNKNOWN" in ends["careful"], ends
     assert "LIBRA_RESULT_LOST" in ends["half"], ends

@@ -121,6 +121,7 @@ pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
         WaitReason::GroupAtMax => {
             return with_message("its server group may not start more servers");
         }
+        WaitReason::Recovery => return with_message("its Spark server was lost during the commit"),
         WaitReason::NoRoom => return with_message("Spark's cluster has no room for a server"),
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
         WaitReason::PoolLimit => "its pool runs as many statements as it may",

@@ -90,6 +90,8 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         (progress(&statement, others, sees_all))
         @if let Some(sentence) = written_after_failure(record) { p #written { b { (sentence) } } }
         @if let Some(error) = &record.error { (failure(error)) }
+        @if record.attempts > 1 { p #attempts { "Its first Spark server was lost. This is the second attempt." } }
+        @if record.recovered { p #recovered { "Its Spark server was lost. Libra has found the commit in the table's log." } }
         (missing_of(&visit, record).await)
         @if view.reused.is_some() {
             p #reuse {

@@ -213,6 +213,9 @@ final class ConnectInterceptor implements ServerInterceptor {
         properties.put(DriverContext.OPERATION_START_PROPERTY, String.valueOf(System.nanoTime()));
         if (execution != null) {
           properties.put(GROUP, execution.getOperationId());
+          // The registry counts a second attempt as guarded from its start.
+          properties.put(
+              DriverContext.GUARDED_PROPERTY, caller.retriedAfterServerLoss() ? "true" : null);
           properties.put(DriverContext.OPERATION_ID_PROPERTY, execution.getOperationId());
           properties.put(DriverContext.SESSION_ID_PROPERTY, execution.getSessionId());
           properties.put(

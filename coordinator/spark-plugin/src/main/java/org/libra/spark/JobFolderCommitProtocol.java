@@ -194,7 +194,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   /** Deletes a path that an OVERWRITE replaces, without waiting for the commit. */
   private boolean deleteNow(Path path, Configuration conf) {
     CancellableWrite.beginChangeBeforeCommit();
-    beginPublishing();
+    awaitGrant();
     boolean[] isDeleted = {false};
     TableVersions.runAndBumpVersions(
         Set.of(path),
@@ -316,7 +316,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
    * step gets the action that it must run if it has changed nothing after all.
    */
   private void publish(JobContext job, Seq<TaskCommitMessage> tasks, Consumer<Runnable> step) {
-    beginPublishing();
+    awaitGrant(lock);
     TableVersions.runAndBumpVersions(
         changedFolders(tasks),
         job.getConfiguration(),
@@ -342,19 +342,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     return folders;
   }
 
-  /**
-   * Disables the timeout of the locks held by this commit and its statement. Call this before
-   * changing files. Throws if a lock is already lost.
-   */
-  private void beginPublishing() {
+  private static void awaitGrant(ClusterLock... locks) {
     try {
-      LockedCommand command = LockedCommand.current();
-      if (command != null) {
-        command.beginPublishing();
-      }
-      if (lock != null) {
-        lock.beginPublishing();
-      }
+      LockedCommand.awaitGrant(locks);
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     }

@@ -43,6 +43,7 @@ import org.libra.spark.tables.TableSettings;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
 import org.libra.spark.views.MetricViews;
+import org.libra.spark.writes.GuardWrites;
 import org.libra.spark.writes.RecordVisibleChanges;
 import org.libra.spark.writes.RegisterCancellableWrites;
 import scala.Option;
@@ -113,6 +114,7 @@ final class LibraExtensions {
     }
     hooks.beforeAnalysis(session -> new RegisterCancellableWrites.BeforeAnalysis()::apply);
     hooks.beforeExecution(session -> new RegisterCancellableWrites.BeforeExecution()::apply);
+    hooks.beforeExecution(session -> new GuardWrites());
     extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
     shareTables(hooks);
     // This comes last, because a result key describes the plan that the rules above have made.

@@ -9,9 +9,12 @@ import org.apache.spark.SparkContext$;
 import org.libra.spark.administration.GrantRequest;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.formats.LostCommits;
 import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.locks.ProcessId;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.CallRequest.OperationKey;
+import org.libra.spark.protocol.CommitMessages;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
@@ -44,6 +47,9 @@ public final class CoordinatorCalls {
               PoolsAndRightsUpdate.class,
               state -> PushedPoolsAndRights.update(state, context())),
           call("exchange-locks", RegistryResponse.class, CoordinatorCalls::exchangeLocks),
+          call("has-ended", String.class, ProcessId::hasEnded),
+          call("find-commit", CommitMessages.Query.class, LostCommits::find),
+          call("block-commit", CommitMessages.Query.class, LostCommits::block),
           call("operations", Long.class, CoordinatorCalls::operationsSince),
           call("running-tasks", () -> OperationTracker.runningTasks(context())),
           call("profile", String.class, id -> ProfileCollector.reportFor(id, context())),

@@ -27,6 +27,7 @@ final class Promises {
   private static final String WRITERS = "Two writers lose no rows";
   private static final String OVERWRITE = "A failed OVERWRITE keeps the old rows";
   private static final String CANCEL = "A cancelled write has written nothing";
+  private static final String SURVIVES = "A write survives its Spark server";
   private static final String FRESH = "A read sees the last write";
   private static final String WHOLE = "A read sees all of a write or none";
 
@@ -53,7 +54,7 @@ final class Promises {
     promises.checkDirectWrites();
     promises.checkReads(context.conf());
     List<PromiseReport> all = new ArrayList<>();
-    for (String promise : List.of(WRITERS, OVERWRITE, CANCEL, FRESH, WHOLE)) {
+    for (String promise : List.of(WRITERS, OVERWRITE, CANCEL, SURVIVES, FRESH, WHOLE)) {
       List<PromiseReport> limits =
           promises.reports.stream().filter(it -> it.promise().equals(promise)).toList();
       all.addAll(limits.isEmpty() ? List.of(new PromiseReport(promise, "holds", "", "")) : limits);
@@ -128,7 +129,8 @@ final class Promises {
           "remove that setting, or use Delta Lake or Iceberg",
           WRITERS,
           OVERWRITE,
-          CANCEL);
+          CANCEL,
+          SURVIVES);
       return;
     }
     Set<String> unknown = new TreeSet<>(Committers.unknownCommittersUsed());
@@ -145,7 +147,8 @@ final class Promises {
           "use Hadoop's default committer or one of s3a, or use Delta Lake or Iceberg",
           WRITERS,
           OVERWRITE,
-          CANCEL);
+          CANCEL,
+          SURVIVES);
     }
     if (TableSettings.usesCloudCommitters()) {
       add(
@@ -169,8 +172,9 @@ final class Promises {
       add(
           "limited",
           reason,
-          "look at the table's history if a cancelled write ends with LIBRA_OUTCOME_UNKNOWN",
-          CANCEL);
+          "look at the table's history if a write ends with LIBRA_OUTCOME_UNKNOWN",
+          CANCEL,
+          SURVIVES);
     }
     for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {
       if (!setting._2().startsWith(TableSettings.ICEBERG_PACKAGE)) {

@@ -3,6 +3,7 @@ package org.libra.spark.cancel;
 import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
@@ -23,6 +24,10 @@ public final class VisibleChanges {
   private boolean isInCommit;
   private boolean mayHaveChanged;
   private boolean isInUnseenCommand;
+  private boolean runsUserCode;
+
+  /** Whether the whole plan of the request is one SQL text. */
+  private boolean isSqlRelation;
 
   /** Whether the operation has several steps, as a script, a procedure or a pipeline has. */
   private boolean isScript;
@@ -47,6 +52,7 @@ public final class VisibleChanges {
       return;
     }
     VisibleChanges changes = new VisibleChanges();
+    changes.isSqlRelation = request.getPlan().getRoot().hasSql();
     // A compressed plan counts as a relation or as an ordinary write: only these grow so large.
     if (request.getPlan().hasCommand()) {
       Command.CommandTypeCase type = request.getPlan().getCommand().getCommandTypeCase();
@@ -121,13 +127,41 @@ public final class VisibleChanges {
     update(it -> it.isScript = true);
   }
 
+  /** Call this before code of a user runs that may have effects, such as a UDF. */
+  public static void noteUserCode() {
+    WriteGate.beforeChange();
+    update(it -> it.runsUserCode = true);
+  }
+
+  /**
+   * Returns whether the operation has had no effect so far, and ends with the present command.
+   *
+   * @param isInRelation whether the command runs while Spark builds a relation of the request
+   */
+  public static boolean isRepeatable(BooleanSupplier isInRelation) {
+    VisibleChanges it = ALL.get(currentKey());
+    if (it == null) {
+      return false;
+    }
+    synchronized (it) {
+      boolean hasEffects =
+          it.isInCommit || it.mayHaveChanged || it.isInUnseenCommand || it.createdTables != null;
+      return !hasEffects
+          && !it.runsUserCode
+          && !it.isScript
+          && (it.isSqlRelation || !isInRelation.getAsBoolean());
+    }
+  }
+
   /** Call this before work that may change anything, at any time. */
   public static void beginChange() {
+    WriteGate.beforeChange();
     begin(it -> it.mayHaveChanged = true);
   }
 
   /** Call this before a DDL command, which checks its input and then makes unseen changes. */
   public static void beginUnseenCommand() {
+    WriteGate.beforeChange();
     begin(
         it -> {
           it.mayHaveChanged |= it.isInUnseenCommand;
@@ -151,6 +185,7 @@ public final class VisibleChanges {
    * @return an action to run if the commit has certainly changed nothing, or was undone
    */
   static Runnable beginCommit() {
+    WriteGate.beforeChange();
     Runnable undo = undoOfNextCommit();
     begin(it -> it.isInCommit = true);
     return undo;
@@ -174,6 +209,7 @@ public final class VisibleChanges {
 
   /** Call this before each change of Spark's catalog. */
   public static void beginCatalogCall() {
+    WriteGate.beforeChange();
     update(it -> it.openCatalogCalls++);
   }
 

@@ -52,6 +52,9 @@ public final class DriverContext {
   /** The local property with the user id under which Spark Connect keeps the session. */
   public static final String SESSION_USER_PROPERTY = "libra.session.user";
 
+  /** The local property that is set if an operation must change nothing without a commit grant. */
+  public static final String GUARDED_PROPERTY = "libra.guarded";
+
   /** The local properties that tie a thread and its jobs to one operation. */
   public static final List<String> OPERATION_PROPERTIES =
       List.of(
@@ -59,6 +62,7 @@ public final class DriverContext {
           JOB_GROUP_PROPERTY,
           OPERATION_ID_PROPERTY,
           OPERATION_START_PROPERTY,
+          GUARDED_PROPERTY,
           SESSION_ID_PROPERTY,
           SESSION_USER_PROPERTY);
 
@@ -89,6 +93,14 @@ public final class DriverContext {
   /** Returns the id of this thread's Spark Connect operation, or "" if there is none. */
   public static String operationId() {
     return operationId(DriverContext::localProperty);
+  }
+
+  /** Returns {@code SESSION/OPERATION/USER} of this thread's operation, or "" if there is none. */
+  public static String attempt() {
+    String session = localProperty(SESSION_ID_PROPERTY);
+    return session == null
+        ? ""
+        : session + "/" + operationId() + "/" + localProperty(SESSION_USER_PROPERTY);
   }
 
   /** Returns the id of the operation that a job with these properties belongs to, or "". */

@@ -31,6 +31,7 @@ public final class CallStack {
   static final Frame REFRESH_TABLE = new Frame(Catalog.class, "refreshTable");
   static final Frame CLIENTS_REFRESH =
       new Frame(SparkConnectPlanner.class, "transformRefreshTable");
+  static final Frame CLIENTS_RELATION = new Frame(SparkConnectPlanner.class, "transformRelation");
   static final Frame RESOLVE_RELATION = new Frame(Catalog.class, "resolveRelation");
   static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
   static final Frame FILES_OF_BATCH = new Frame(FileStreamSource.class, "getBatch");
@@ -70,6 +71,11 @@ public final class CallStack {
   public static boolean isPlanningTopLevelStatement() {
     return has(ExecuteThreadRunner.class.getName()::equals)
         && !has(type -> NESTING_CLASSES.matcher(type).find());
+  }
+
+  /** Returns whether Spark is building a relation of a request. SQL commands in it run then. */
+  public static boolean isInClientsRelation() {
+    return CLIENTS_RELATION.isOnStack();
   }
 
   /** Returns whether the current thread runs a statement of a SQL script. */

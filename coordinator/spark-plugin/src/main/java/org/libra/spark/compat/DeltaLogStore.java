@@ -1,11 +1,14 @@
 package org.libra.spark.compat;
 
+import java.io.IOException;
 import java.lang.invoke.MethodHandles;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Supplier;
+import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.SparkConf;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -15,6 +18,8 @@ import org.codehaus.janino.SimpleCompiler;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Tuple2;
+import scala.collection.BufferedIterator;
+import scala.collection.Iterator$;
 
 /**
  * Lets the plug-in run code around each write to the log of a Delta table.
@@ -61,7 +66,8 @@ public final class DeltaLogStore {
         }
 
         public void write(Path file, Iterator lines, boolean overwrite, Configuration conf) {
-          Consumer after = (Consumer) around.apply(file);
+          lines = lines.buffered();
+          Consumer after = (Consumer) around.apply(new Object[] {file, lines, conf});
           // Do not use finally here: Janino runs a finally block twice if the block throws.
           Throwable failure = null;
           try {
@@ -78,7 +84,26 @@ public final class DeltaLogStore {
   private static volatile boolean isInstalled;
   private static volatile String problem;
 
+  /** A file that Delta is about to write. */
+  public record LogFile(Path path, Supplier<String> firstLine, Configuration conf) {
+    private static LogFile of(Object[] arguments) {
+      BufferedIterator<?> lines = (BufferedIterator<?>) arguments[1];
+      return new LogFile(
+          (Path) arguments[0], () -> (String) lines.head(), (Configuration) arguments[2]);
+    }
+  }
+
   private DeltaLogStore() {}
+
+  /**
+   * Creates a log file of one line, as Delta does.
+   *
+   * @throws java.nio.file.FileAlreadyExistsException if another writer was first
+   */
+  public static void create(Path file, String line, Configuration conf) throws IOException {
+    Object store = Reflection.construct(DEFAULT_CLASS, conf);
+    Reflection.call(store, "write", file, Iterator$.MODULE$.single(line), false, conf);
+  }
 
   /**
    * Makes Delta use the plug-in's log store. Does nothing if Delta is absent, or if the operator
@@ -89,7 +114,7 @@ public final class DeltaLogStore {
    *     and must rethrow it
    */
   public static synchronized void install(
-      SparkConf conf, Function<Path, Consumer<Throwable>> around) {
+      SparkConf conf, Function<LogFile, Consumer<Throwable>> around) {
     try {
       Class<?> parent = Class.forName(DEFAULT_CLASS, false, Utils.getContextOrSparkClassLoader());
       List<Tuple2<String, String>> chosen =
@@ -111,7 +136,7 @@ public final class DeltaLogStore {
         MethodHandles.privateLookupIn(parent, MethodHandles.lookup())
             .defineClass(compiler.getBytecodes().get(OWN_CLASS))
             .getField("around")
-            .set(null, around);
+            .set(null, around.compose(LogFile::of));
         isDefined = true;
       }
       chosen.forEach(setting -> conf.remove(setting._1()));

@@ -3,7 +3,11 @@ package org.libra.spark.compat;
 import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
+import org.apache.commons.lang3.ClassUtils;
 import org.apache.commons.lang3.exception.ExceptionUtils;
+import org.apache.commons.lang3.reflect.ConstructorUtils;
+import org.apache.commons.lang3.reflect.MethodUtils;
+import org.apache.spark.util.Utils;
 
 /**
  * Finds and uses members by name. Where a method declares no exception, a missing member causes an
@@ -26,6 +30,28 @@ public final class Reflection {
       return (T) value;
     } catch (NoSuchMethodException error) {
       throw unknownVersion(value.getClass(), error);
+    }
+  }
+
+  /** Calls the public method that takes these arguments. */
+  static void call(Object target, String name, Object... arguments) {
+    Method method =
+        MethodUtils.getMatchingAccessibleMethod(
+            target.getClass(), name, ClassUtils.toClass(arguments));
+    if (method == null) {
+      throw unknownVersion(target.getClass(), new NoSuchMethodException(name));
+    }
+    invoke(method, target, arguments);
+  }
+
+  /** Creates an object of a class that the plug-in's own class loader may not see. */
+  @SuppressWarnings("unchecked")
+  static <T> T construct(String name, Object... arguments) {
+    try {
+      Class<?> type = Class.forName(name, true, Utils.getContextOrSparkClassLoader());
+      return (T) ConstructorUtils.invokeConstructor(type, arguments);
+    } catch (ReflectiveOperationException error) {
+      throw new IllegalStateException("Libra's plug-in cannot create a " + name, error);
     }
   }
 

@@ -11,6 +11,9 @@ import java.util.Set;
  * names, unless noted otherwise.
  */
 public final class SparkClasses {
+  /** The command of the DataFrame writer's {@code saveAsTable}. */
+  public static final String SAVE_AS_TABLE_COMMAND = "SaveAsV1TableCommand";
+
   /** Commands that create a table. In append mode they may write to an existing one instead. */
   public static final Set<String> CREATE_TABLE_COMMANDS =
       Set.of(
@@ -18,7 +21,7 @@ public final class SparkClasses {
           "CreateDataSourceTableCommand",
           "CreateHiveTableAsSelectCommand",
           "CreateTableCommand",
-          "SaveAsV1TableCommand");
+          SAVE_AS_TABLE_COMMAND);
 
   /**
    * Commands that alter, drop, load or truncate a table. They need an exclusive table lock, because

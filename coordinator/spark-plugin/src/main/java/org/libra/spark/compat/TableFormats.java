@@ -184,7 +184,10 @@ public final class TableFormats {
     return wrapped != null && isIcebergObject(wrapped);
   }
 
-  /** Adds an entry to the summary of each Iceberg snapshot that this thread will write. */
+  /**
+   * Adds an entry to the summary of each Iceberg snapshot that this thread will write. Null removes
+   * it.
+   */
   @SuppressWarnings("unchecked")
   public static void setIcebergSnapshotProperty(String key, String value) {
     try {
@@ -196,7 +199,7 @@ public final class TableFormats {
               Class.forName(ICEBERG + "spark.CommitMetadata", true, loader), "COMMIT_PROPERTIES");
       ThreadLocal<Map<String, String>> summary = (ThreadLocal<Map<String, String>>) field.get(null);
       Map<String, String> entries = new HashMap<>(summary.get());
-      entries.put(key, value);
+      entries.compute(key, (it, old) -> value);
       summary.set(entries);
     } catch (ClassNotFoundException noIceberg) {
       // Iceberg is not installed, so there are no snapshots to annotate.

@@ -1,11 +1,14 @@
 package org.libra.spark.formats;
 
 import java.nio.file.FileAlreadyExistsException;
+import java.util.List;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import org.apache.hadoop.fs.Path;
 import org.libra.spark.cancel.CancellableWrite;
+import org.libra.spark.cancel.WriteGate;
 import org.libra.spark.common.Errors;
+import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.Folders;
 
@@ -25,44 +28,50 @@ public final class DeltaCommits {
    */
   private static final Pattern COMMIT_FILE = Pattern.compile("[0-9]{20}([.][^.]+)?[.]json");
 
-  /** These file systems need no lock, because they let only one writer create a given file. */
-  private static final Pattern SAFE_FILES = Pattern.compile("(hdfs|viewfs|abfss?|gs):.*");
-
   private DeltaCommits() {}
 
   /**
    * Called before Delta writes a file to a table's log. Returns a callback to run after the write.
    */
-  public static Consumer<Throwable> beginLogFileWrite(Path file) {
+  public static Consumer<Throwable> beginLogFileWrite(DeltaLogStore.LogFile log) {
+    Path file = log.path();
     if (!COMMIT_FILE.matcher(file.getName()).matches()) {
-      return afterWrite(() -> {}, () -> {});
+      return DeltaCommits::rethrow;
     }
-    Runnable release = () -> {};
+    String name = Errors.orThrow(() -> Folders.nameInRegistry(file.getParent())) + file.getName();
+    List<ClusterLock> locks =
+        DeltaReceipt.ATOMIC_FILES.matcher(name).matches()
+            ? List.of()
+            : List.of(Errors.orThrow(() -> ClusterLock.take(name, true)));
     try {
-      String name = Folders.nameInRegistry(file.getParent()) + file.getName();
-      if (!SAFE_FILES.matcher(name).matches()) {
-        ClusterLock lock = ClusterLock.take(name, true);
-        release = lock::close;
-        lock.beginPublishing();
-      }
-      return afterWrite(release, CancellableWrite.beginCommit());
+      WriteGate.awaitGrant(
+          ClusterLock.inRegistry(locks),
+          () -> DeltaReceipt.of(file, log.firstLine().get(), log.conf()));
+      return afterCommit(locks, CancellableWrite.beginCommit());
     } catch (Exception error) {
-      release.run();
+      locks.forEach(ClusterLock::close);
       throw Errors.throwUnchecked(error);
     }
   }
 
-  private static Consumer<Throwable> afterWrite(Runnable release, Runnable allowCancel) {
+  private static Consumer<Throwable> afterCommit(List<ClusterLock> locks, Runnable allowCancel) {
     return failure -> {
-      release.run();
-      // If the file exists, another writer committed first and this attempt changed nothing. Allow
-      // cancellation again, because Delta's retry may have to wait for a lock.
-      if (failure instanceof FileAlreadyExistsException) {
+      locks.forEach(ClusterLock::close);
+      if (failure == null) {
+        WriteGate.endCommit(true);
+      } else if (failure instanceof FileAlreadyExistsException) {
+        // Another writer committed first, and this try changed nothing. Allow cancellation again,
+        // because Delta's retry may have to wait for a lock.
+        WriteGate.endCommit(false);
         allowCancel.run();
       }
-      if (failure != null) {
-        throw Errors.throwUnchecked(failure);
-      }
+      rethrow(failure);
     };
+  }
+
+  private static void rethrow(Throwable failure) {
+    if (failure != null) {
+      throw Errors.throwUnchecked(failure);
+    }
   }
 }

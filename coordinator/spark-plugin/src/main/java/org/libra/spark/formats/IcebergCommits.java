@@ -3,6 +3,7 @@ package org.libra.spark.formats;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
+import java.util.UUID;
 import org.apache.spark.SparkException;
 import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTableWithFilters;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -13,10 +14,12 @@ import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.cancel.VisibleChanges;
+import org.libra.spark.cancel.WriteGate;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.TableSettings;
 import scala.Option;
@@ -56,41 +59,55 @@ public final class IcebergCommits extends SparkStrategy {
       if (field >= 0
           && plan.productElement(field) instanceof Some<?> write
           && write.get().getClass().getName().startsWith(TableSettings.ICEBERG_PACKAGE)) {
-        String lock = "commit of " + relation.table().name().toLowerCase(Locale.ROOT);
         plans =
             List.of(
                 planLater(
-                    CaseClass.copy(plan, WRITE_FIELD, Option.apply(withLock(write.get(), lock)))));
+                    CaseClass.copy(
+                        plan,
+                        WRITE_FIELD,
+                        Option.apply(wrap(write.get(), write.get(), relation)))));
       }
     }
     return Plans.seq(plans);
   }
 
-  /** Wraps a Write and the BatchWrite that it creates, so that the commit takes the named lock. */
-  @SuppressWarnings("try")
-  private static Object withLock(Object write, String name) {
+  /** Wraps a Write and the BatchWrite that it creates, to intercept the commit. */
+  private static Object wrap(Object target, Object write, DataSourceV2Relation relation) {
     return ForwardingProxy.create(
-        write,
+        target,
         (method, arguments, original) ->
             switch (method.getName()) {
-              case "toBatch" -> withLock(original.run(), name);
-              case "commit" -> {
-                try (ClusterLock lock = ClusterLock.take(name, true)) {
-                  Runnable undo = CancellableWrite.beginCommit();
-                  try {
-                    yield original.run();
-                  } catch (RuntimeException error) {
-                    if (REFUSALS.contains(error.getClass().getName())) {
-                      undo.run();
-                    }
-                    throw error;
-                  }
-                } catch (SparkException cancelled) {
-                  // A proxy would wrap this checked exception, and hide its error class.
-                  throw Errors.asUnchecked(cancelled);
-                }
-              }
+              case "toBatch" -> wrap(original.run(), write, relation);
+              case "commit" -> commit(original, write, relation);
               default -> original.run();
             });
+  }
+
+  @SuppressWarnings("try")
+  private static Object commit(
+      ForwardingProxy.OriginalCall original, Object write, DataSourceV2Relation relation)
+      throws Throwable {
+    String name = "commit of " + relation.table().name().toLowerCase(Locale.ROOT);
+    String id = UUID.randomUUID().toString();
+    try (ClusterLock lock = ClusterLock.take(name, true)) {
+      WriteGate.awaitGrant(List.of(), () -> IcebergReceipt.of(relation, write, id, name));
+      Runnable undo = CancellableWrite.beginCommit();
+      TableFormats.setIcebergSnapshotProperty(IcebergReceipt.ATTEMPT_PROPERTY, id);
+      try {
+        Object result = original.run();
+        WriteGate.endCommit(true);
+        return result;
+      } catch (RuntimeException error) {
+        if (REFUSALS.contains(error.getClass().getName())) {
+          undo.run();
+        }
+        throw error;
+      } finally {
+        TableFormats.setIcebergSnapshotProperty(IcebergReceipt.ATTEMPT_PROPERTY, null);
+      }
+    } catch (SparkException refused) {
+      // A proxy would wrap this checked exception, and hide its error class.
+      throw Errors.asUnchecked(refused);
+    }
   }
 }

@@ -1,18 +1,20 @@
 package org.libra.spark.locks;
 
 import java.io.IOException;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
-import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.LockMessages;
 import org.libra.spark.protocol.LockMessages.AbandonedCommit;
 import org.libra.spark.protocol.LockMessages.ProcessReport;
 import org.libra.spark.protocol.LockMessages.QueuedLock;
 import org.libra.spark.protocol.LockMessages.RegistryResponse;
+import org.libra.spark.protocol.LockMessages.WriteRequest;
 
 /**
  * The client of the registry in which Libra's coordinators store locks and folder versions. It
@@ -23,9 +25,6 @@ import org.libra.spark.protocol.LockMessages.RegistryResponse;
  * repeated message does no harm.
  */
 public final class LockRegistryClient {
-  /** A random id that distinguishes this process from an earlier one at the same address. */
-  private static final String PROCESS = UUID.randomUUID().toString();
-
   private static final long POLL_NANOS = TimeUnit.SECONDS.toNanos(2);
   private static final long WAITING_POLL_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
   private static final long RENEW_NANOS = TimeUnit.SECONDS.toNanos(3);
@@ -37,6 +36,11 @@ public final class LockRegistryClient {
   private static final long ANSWER_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final Set<Lock> locks = new LinkedHashSet<>();
+
+  /** The unanswered requests. The id of each is the sequence number of its first report. */
+  private final Set<WriteRequest> writes = new LinkedHashSet<>();
+
+  private final Set<WriteRequest> refusedGrants = new HashSet<>();
   private final FolderVersions versions;
   private List<AbandonedCommit> abandoned = List.of();
   private long sequence;
@@ -69,7 +73,7 @@ public final class LockRegistryClient {
     calledAt = System.nanoTime();
     // An answer with another process id means that the coordinator does not know this process yet.
     // In that case, ignore the answer and report without waiting.
-    if (answer == null || answer.process().equals(PROCESS)) {
+    if (answer == null || answer.process().equals(ProcessId.OWN)) {
       if (answer != null && answer.sequence() >= answeredSequence) {
         accept(answer);
       }
@@ -80,7 +84,11 @@ public final class LockRegistryClient {
       nextSequence();
     }
     return new ProcessReport(
-        PROCESS, sequence, locks.stream().map(Lock::toMessage).toList(), versions.latest());
+        ProcessId.OWN,
+        sequence,
+        locks.stream().map(Lock::toMessage).toList(),
+        List.copyOf(writes),
+        versions.latest());
   }
 
   /** Returns whether this process has nothing to tell the registry. */
@@ -96,6 +104,10 @@ public final class LockRegistryClient {
     answeredSequence = answer.sequence();
     versions.update(answer);
     abandoned = answer.abandoned();
+    writes.stream()
+        .filter(it -> it.asksForGrant() && answer.refusedWrites().contains(it.id()))
+        .forEach(refusedGrants::add);
+    writes.removeIf(it -> it.id() <= answeredSequence);
     if (answeredSequence >= askedSequence) {
       freshAt = askedAt;
     }
@@ -163,6 +175,45 @@ public final class LockRegistryClient {
     return new Lock("", false, folders);
   }
 
+  /** Tells the registry that this thread's operation is a guarded write, without waiting. */
+  public synchronized void reportGuarded() {
+    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, ""));
+  }
+
+  /**
+   * Waits for a commit grant. From then on no timeout frees these locks. Throws {@code
+   * LIBRA_SERVER_LOST} if the registry refuses it.
+   *
+   * @param receipt see {@link WriteRequest}; null if the grant is not for a guarded write
+   * @throws IOException if one of the locks is already lost
+   */
+  public synchronized void awaitGrant(List<Lock> held, String receipt)
+      throws IOException, InterruptedException {
+    List<Lock> asking = held.stream().filter(it -> !it.isPublishing).toList();
+    for (Lock lock : asking) {
+      lock.isPublishing = true;
+      lock.changedIn = nextSequence();
+    }
+    if (receipt != null) {
+      WriteRequest request =
+          new WriteRequest(nextSequence(), DriverContext.attempt(), true, receipt);
+      writes.add(request);
+      try {
+        await(() -> answeredSequence >= request.id(), Long.MAX_VALUE);
+      } finally {
+        writes.remove(request);
+      }
+      if (refusedGrants.remove(request)) {
+        asking.forEach(lock -> lock.isPublishing = false);
+        throw Errors.raise(
+            "LIBRA_SERVER_LOST", "08006", "Libra has given this attempt up, so it may not commit.");
+      }
+    }
+    for (Lock lock : held) {
+      lock.awaitAcquired();
+    }
+  }
+
   private long nextSequence() {
     changedAt = System.nanoTime();
     notifyAll();
@@ -183,6 +234,7 @@ public final class LockRegistryClient {
   public final class Lock {
     private final long id = nextSequence();
     private final String operation = DriverContext.clientOperationId();
+    private final String attempt = DriverContext.attempt();
     private final String name;
     private final boolean isExclusive;
     private final List<String> changes;
@@ -205,7 +257,7 @@ public final class LockRegistryClient {
 
     private LockMessages.RequestedLock toMessage() {
       return new LockMessages.RequestedLock(
-          id, name, isExclusive, operation, isPublishing, changes, ticket);
+          id, name, isExclusive, operation, attempt, isPublishing, changes, ticket);
     }
 
     private void update(QueuedLock queued) {
@@ -234,20 +286,8 @@ public final class LockRegistryClient {
       checkStillHeld();
     }
 
-    /**
-     * Asks the registry not to let this lock time out, and waits for the confirmation. Call this
-     * before deleting or renaming files.
-     *
-     * @throws IOException if the lock is already lost
-     */
-    public void beginPublishing() throws IOException, InterruptedException {
-      synchronized (LockRegistryClient.this) {
-        if (!isPublishing) {
-          isPublishing = true;
-          changedIn = nextSequence();
-        }
-      }
-      awaitAcquired();
+    public LockRegistryClient client() {
+      return LockRegistryClient.this;
     }
 
     /** Throws if a coordinator has said that the lock is lost. */

@@ -17,7 +17,19 @@ public final class LockMessages {
    * @param knownVersion the highest version number that this process has seen for any folder
    */
   public record ProcessReport(
-      String process, long sequence, List<RequestedLock> locks, long knownVersion) {}
+      String process,
+      long sequence,
+      List<RequestedLock> locks,
+      List<WriteRequest> writes,
+      long knownVersion) {}
+
+  /**
+   * Says that an attempt of a write is guarded, and perhaps asks for its commit grant. It is part
+   * of each report until it is answered.
+   *
+   * @param receipt with this text, another server finds the commit in the table's log; or empty
+   */
+  public record WriteRequest(long id, String attempt, boolean asksForGrant, String receipt) {}
 
   /**
    * A lock that this process holds or waits for.
@@ -34,6 +46,7 @@ public final class LockMessages {
       String name,
       boolean isExclusive,
       String operation,
+      String attempt,
       boolean isPublishing,
       List<String> changes,
       long ticket) {}
@@ -54,6 +67,7 @@ public final class LockMessages {
       String process,
       long sequence,
       List<QueuedLock> locks,
+      List<Long> refusedWrites,
       Map<String, Long> versions,
       long versionFloor,
       List<String> changing,

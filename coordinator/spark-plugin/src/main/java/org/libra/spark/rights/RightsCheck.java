@@ -15,6 +15,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.command.SetCommand;
+import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
@@ -67,11 +68,11 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
     recordAndCheck(needs, grants);
-    if (Caller.current().retriedAfterServerLoss()
-        && needs.runsCode()
-        && !CallStack.isInDeltaOrIceberg()
-        && !UserCode.mayRepeat(session)) {
-      throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
+    if (needs.runsCode() && !CallStack.isInDeltaOrIceberg() && !UserCode.mayRepeat(session)) {
+      if (Caller.current().retriedAfterServerLoss()) {
+        throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);
+      }
+      VisibleChanges.noteUserCode();
     }
     return plan;
   }

@@ -91,7 +91,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
             });
     LockedCommand locked = new LockedCommand(session, plan);
     locked.needs(name(table), true);
-    locked.publishesAtOnce();
+    locked.needsGrantAtOnce();
     locked.executeCommand("ALTER", CaseInsensitiveStringMap.empty());
   }
 
@@ -101,7 +101,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
         command instanceof V1WriteCommand
             || command instanceof CreateDataSourceTableAsSelectCommand;
     if (!beginsWithJob || !TableSettings.usesLibraCommitProtocol()) {
-      locked.publishesAtOnce();
+      locked.needsGrantAtOnce();
     }
     if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
       if (!TableSettings.usesLibraCommitProtocol()) {

@@ -2,6 +2,9 @@ package org.libra.spark.tables;
 
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
+import java.util.Collection;
+import java.util.List;
+import java.util.Objects;
 import org.libra.spark.cancel.LockWaits;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.locks.LockRegistryClient;
@@ -11,8 +14,8 @@ import org.libra.spark.usage.OperationTracker;
  * A lock shared by all Spark servers and batches. It is taken in this process first, and then in
  * Libra's registry.
  *
- * <p>A process that stops responding loses the lock in the registry, unless it has called {@link
- * #beginPublishing}.
+ * <p>A process that stops responding loses the lock in the registry, unless it has a commit grant
+ * for it.
  */
 public final class ClusterLock implements AutoCloseable {
   private static final InProcessLocks IN_PROCESS = new InProcessLocks();
@@ -71,17 +74,9 @@ public final class ClusterLock implements AutoCloseable {
     }
   }
 
-  /**
-   * Call this before the first delete or rename. From then on the registry frees the lock only if
-   * this process has died, or an administrator forces the release.
-   *
-   * @throws IOException if the lock is lost
-   */
-  public void beginPublishing() throws IOException {
-    if (inRegistry != null) {
-      LockWaits.awaitCancellably(inRegistry::beginPublishing);
-    }
-    checkStillHeld();
+  /** Returns the parts of these locks that are in the registry, to ask for a commit grant. */
+  public static List<LockRegistryClient.Lock> inRegistry(Collection<ClusterLock> locks) {
+    return locks.stream().map(it -> it.inRegistry).filter(Objects::nonNull).toList();
   }
 
   /** Throws if the lock is known to be lost. */

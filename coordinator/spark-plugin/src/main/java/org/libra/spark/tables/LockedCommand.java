@@ -35,6 +35,7 @@ import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.cancel.VisibleChanges;
+import org.libra.spark.cancel.WriteGate;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.slf4j.Logger;
@@ -89,9 +90,9 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   /**
    * Whether the statement may change data outside a commit of the plug-in's commit protocol. If so,
-   * {@link #beginPublishing} is called before the statement runs.
+   * {@link #awaitGrant} is called before the statement runs.
    */
-  private boolean publishesAtOnce;
+  private boolean needsGrantAtOnce;
 
   /** The actions to run after the statement ends. The last one added runs first. */
   private final Deque<Runnable> atEnd = new ConcurrentLinkedDeque<>();
@@ -105,8 +106,8 @@ public final class LockedCommand implements ExternalCommandRunner {
     needed.merge(lock, isExclusive, Boolean::logicalOr);
   }
 
-  void publishesAtOnce() {
-    publishesAtOnce = true;
+  void needsGrantAtOnce() {
+    needsGrantAtOnce = true;
   }
 
   void writesWithHive(HiveInsert insert) {
@@ -205,13 +206,18 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   /**
-   * Call this before the statement deletes or renames anything. See {@link
-   * ClusterLock#beginPublishing}.
+   * Waits for the commit grant, for the locks of this thread's statement and the given ones. Call
+   * this before deleting or renaming anything.
+   *
+   * @throws IOException if one of the locks is lost
    */
-  public void beginPublishing() throws IOException {
-    for (ClusterLock lock : held) {
-      lock.beginPublishing();
+  public static void awaitGrant(ClusterLock... more) throws IOException {
+    List<ClusterLock> locks = new ArrayList<>(List.of(more));
+    LockedCommand command = current();
+    if (command != null) {
+      locks.addAll(command.held);
     }
+    WriteGate.awaitGrant(ClusterLock.inRegistry(locks), WriteGate.NO_RECEIPT);
   }
 
   /** Returns whether the statement creates a new table in this folder. */
@@ -266,8 +272,8 @@ public final class LockedCommand implements ExternalCommandRunner {
       changed.add(folder.getFileSystem(conf).makeQualified(folder));
     }
     removeFilesOfDeadWriters(conf);
-    if (publishesAtOnce) {
-      beginPublishing();
+    if (needsGrantAtOnce) {
+      awaitGrant();
     }
     Runnable undo = VisibleChanges.undoOfNextCommit();
     try {
@@ -300,7 +306,7 @@ public final class LockedCommand implements ExternalCommandRunner {
       boolean mayBeInUse =
           table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
       if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
-        beginPublishing();
+        WriteGate.awaitGrantForLocks(ClusterLock.inRegistry(held));
         LOG.warn("removing {}: it has only the files of writes that have not ended", folder);
         fs.delete(folder, true);
       }

@@ -185,7 +185,7 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
   }
 
   /** Returns whether the command changes nothing before a commit that the plug-in sees. */
-  private static boolean isGuardedWrite(LogicalPlan command) {
+  static boolean isGuardedWrite(LogicalPlan command) {
     if (SparkClasses.FILE_WRITE_COMMANDS.contains(command.getClass().getSimpleName())) {
       return TableSettings.usesLibraCommitProtocol();
     }

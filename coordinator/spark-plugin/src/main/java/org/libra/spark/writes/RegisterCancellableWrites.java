@@ -64,7 +64,7 @@ public final class RegisterCancellableWrites {
     }
   }
 
-  private static boolean isWholeOperation() {
+  static boolean isWholeOperation() {
     return !DriverContext.clientOperationId().isEmpty() && CallStack.isPlanningTopLevelStatement();
   }
 

@@ -23,7 +23,7 @@ class PromisesTest {
   @ParameterizedTest
   @CsvSource({
     ".type=hive .cache-enabled=false, , '', ''",
-    ".type=hive, it is OtherStore, limited limited, OtherStore",
+    ".type=hive, it is OtherStore, limited limited limited, OtherStore",
     ".cache-enabled=true, , off, sees the last write",
     ".type=REST, , limited, paused",
     ".catalog-impl=org.apache.iceberg.rest.RESTCatalog, , limited, REST catalog ice",

@@ -1,6 +1,7 @@
 package org.libra.spark.locks;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -20,12 +21,14 @@ import org.libra.spark.protocol.LockMessages.RegistryResponse;
 class LockRegistryClientTest {
   private final LockRegistryClient client = new LockRegistryClient("r");
 
+  /** Returns an answer that refuses all write requests. */
   private static RegistryResponse answer(ProcessReport report, QueuedLock... locks) {
     return new RegistryResponse(
         "r",
         report.process(),
         report.sequence(),
         List.of(locks),
+        report.writes().stream().map(it -> it.id()).toList(),
         Map.of(),
         0,
         List.of(),
@@ -36,7 +39,7 @@ class LockRegistryClientTest {
   private static RegistryResponse versions(
       Map<String, Long> versions, long floor, String... changing) {
     return new RegistryResponse(
-        "r", "", 0, List.of(), versions, floor, List.of(changing), List.of(), List.of());
+        "r", "", 0, List.of(), List.of(), versions, floor, List.of(changing), List.of(), List.of());
   }
 
   @Test
@@ -49,7 +52,7 @@ class LockRegistryClientTest {
         new FutureTask<>(
             () -> {
               lock.awaitAcquired();
-              lock.beginPublishing();
+              client.awaitGrant(List.of(lock), null);
               return null;
             });
     new Thread(writer).start();
@@ -62,6 +65,37 @@ class LockRegistryClientTest {
     assertEquals(
         IOException.class,
         assertThrows(ExecutionException.class, writer::get).getCause().getClass());
+  }
+
+  @Test
+  void onlyTheAnswerToItsOwnReportDecidesAGrant() throws Exception {
+    client.reportGuarded();
+    RegistryResponse earlier = answer(client.awaitNextReport(null));
+    FutureTask<Void> writer =
+        new FutureTask<>(
+            () -> {
+              client.awaitGrant(List.of(), "receipt");
+              return null;
+            });
+    new Thread(writer).start();
+    while (client.awaitNextReport(earlier).writes().isEmpty()) {
+      Thread.yield();
+    }
+    assertEquals(
+        List.of(), client.awaitNextReport(answer(client.awaitNextReport(earlier))).writes());
+    String error = assertThrows(ExecutionException.class, writer::get).getMessage();
+    assertTrue(error.contains("LIBRA_SERVER_LOST"), error);
+  }
+
+  @Test
+  void aPredecessorHasEndedOnlyIfItsProcessIsGoneFromThisMachine() throws Exception {
+    Process old = new ProcessBuilder("sh", "-c", "read java").start();
+    String id = "earlier " + old.pid() + " " + ProcessId.OWN.split(" ")[2];
+    assertFalse(ProcessId.hasEnded(id));
+    old.destroyForcibly().waitFor();
+    assertTrue(ProcessId.hasEnded(id));
+    assertFalse(ProcessId.hasEnded(id + "-another-machine"));
+    assertFalse(ProcessId.hasEnded(ProcessId.OWN));
   }
 
   @Test

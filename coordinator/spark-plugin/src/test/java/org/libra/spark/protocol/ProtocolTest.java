@@ -38,6 +38,8 @@ class ProtocolTest {
           entry("batch-report", BatchMessages.Report.class),
           entry("batch-response", BatchMessages.Response.class),
           entry("caller", CallerInfo.class),
+          entry("commit-query", CommitMessages.Query.class),
+          entry("commit-lookup", CommitMessages.Lookup.class),
           entry("cores", CoresReport.class),
           entry("grant-answer", GrantMessages.Answer.class),
           entry("grant-request", GrantMessages.Request.class),

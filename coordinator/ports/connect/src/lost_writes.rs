@@ -1,0 +1,90 @@
+//! What the client of a write sees when its Spark server is lost. The registry decides whether the write runs again.
+
+use std::time::Duration;
+
+use libra_proto::registry::{StatementRecord, Written};
+use libra_proto::spark::execute_plan_response::{ResponseType, ResultComplete, SqlCommandResult};
+use libra_proto::spark::relation::RelType;
+use libra_proto::spark::{ExecutePlanResponse, LocalRelation, Relation};
+use libra_proto::types::ErrorClass;
+use prost::Message as _;
+use tokio::time::{Instant, sleep};
+use tonic::Status;
+use tonic::body::Body;
+
+use super::frames::{body_of, response_of, trailers_of, with_prefix};
+use super::status;
+use super::upstreams::Upstream;
+
+/// Longer than Libra takes to give up a server that runs nothing.
+const MAX_WAIT: Duration = Duration::from_secs(150);
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Whether the registry has given up the attempt in the Spark session of `upstream`. While the server seems to be dying,
+/// this waits for that decision.
+pub(super) async fn is_attempt_lost(upstream: &Upstream, operation: &str) -> bool {
+    let until = Instant::now() + MAX_WAIT;
+    while let Some(record) = upstream.statement(operation) {
+        if !upstream.has_run(&record) {
+            return true;
+        }
+        if !record.is_recoverable()
+            || Instant::now() > until
+            || upstream.spark().has_context().await == Ok(true)
+        {
+            break;
+        }
+        sleep(PAUSE).await;
+    }
+    false
+}
+
+/// The error for the client of an operation whose stream from Spark has broken. `None` if this call can send it again.
+pub(super) async fn unless_repeatable(upstream: &Upstream, operation: &str) -> Option<Status> {
+    const BROKEN: &str = "the connection to Spark broke";
+    let record = upstream.statement(operation).filter(|it| !it.is_query())?;
+    if record.forwarded.as_ref()?.reattachable || !record.can_write() {
+        return Some(Status::unavailable(BROKEN));
+    }
+    // After UNAVAILABLE, this client could send the write again with another operation id.
+    let unknown = status::of_spark(&ErrorClass::OutcomeUnknown.error(BROKEN));
+    (!is_attempt_lost(upstream, operation).await)
+        .then(|| status::with_written(&unknown, Written::Unknown))
+}
+
+/// The responses of a write whose commit was found in the table's log. Spark's own responses are lost.
+pub(super) fn recovered(
+    record: &StatementRecord,
+    session_id: &str,
+    upstream: &Upstream,
+) -> http::Response<Body> {
+    // Without a result, the DataFrame of `spark.sql` would run the statement again at its first action.
+    let no_rows = Relation {
+        common: None,
+        rel_type: Some(RelType::LocalRelation(LocalRelation {
+            data: None,
+            schema: Some(r#"{"type":"struct","fields":[]}"#.to_owned()),
+        })),
+    };
+    let contents = [
+        Some(ResponseType::SqlCommandResult(SqlCommandResult {
+            relation: Some(no_rows),
+        })),
+        None,
+        Some(ResponseType::ResultComplete(ResultComplete {})),
+    ];
+    let parts = contents.into_iter().flat_map(|response_type| {
+        let schema = response_type.is_none().then(libra_storage::empty_schema);
+        let response = ExecutePlanResponse {
+            session_id: session_id.to_owned(),
+            server_side_session_id: upstream.public_server_session_id.clone(),
+            operation_id: record.operation_id.clone(),
+            response_id: uuid::Uuid::new_v4().to_string(),
+            schema: schema.unwrap_or_default(),
+            response_type,
+            ..ExecutePlanResponse::default()
+        };
+        with_prefix(vec![response.encode_to_vec().into()]).unwrap_or_default()
+    });
+    response_of(body_of(parts.collect(), Some(trailers_of(&Status::ok("")))))
+}

@@ -1,0 +1,184 @@
+//! The gate: gives guarded writes their commit grants, and decides how they continue after the loss of their server.
+//!
+//! **Invariant (I22):** only the current attempt of a running statement gets a grant. A second attempt starts only if the
+//! first had no grant, or if its commit is absent and can no longer land.
+
+use libra_proto::registry::{
+    LockOwner, ResolveWrite, StatementRecord, StatementState, WriteRequest, Written, resolve_write,
+};
+use libra_proto::safety::{self, Safety};
+use libra_proto::sql::may_change_session;
+use libra_proto::types::{ErrorClass, JobId};
+
+use super::ends::{End, timeout_error};
+use super::{Outcome, Step, done, malformed};
+use crate::records::{has_intent, holds_slot};
+
+/// A write may itself be what ends its server.
+const MAX_ATTEMPTS: u32 = 2;
+
+impl Step<'_> {
+    /// Records that an attempt is guarded, or gives it a grant. Does nothing unless it is the current one.
+    pub(super) fn pass_gate(&mut self, owner: &LockOwner, request: &WriteRequest) {
+        let Some(statement) = self.registry.with_current_attempt(owner, &request.attempt) else {
+            return;
+        };
+        let (job, id) = (JobId(statement.job), statement.session_id.clone());
+        // Spark has just resolved the names of a second attempt.
+        let is_first_report = statement
+            .write
+            .as_ref()
+            .is_some_and(|it| it.attempt.is_empty());
+        if is_first_report && self.end_if_session_differs(job) {
+            return self.keep_slot(job);
+        }
+        let locks = owner.locks.iter();
+        let locks = locks.filter(|it| it.attempt == request.attempt && !it.name.is_empty());
+        self.registry.update_statement(job, |statement| {
+            let write = statement.write.get_or_insert_default();
+            write.attempt.clone_from(&request.attempt);
+            write.process.clone_from(&owner.process);
+            if request.asks_for_grant && !safety::is_off(Safety::WriteGate) {
+                // No later receipt covers a change that had none.
+                if !write.has_grant || write.has_receipt() {
+                    write.receipt.clone_from(&request.receipt);
+                }
+                write.has_grant = true;
+                write.targets = locks.map(|it| it.name.clone()).collect();
+            }
+        });
+        self.statement_changed(job, &id);
+    }
+
+    /// Hands a guarded write whose server is lost to the leader, which answers with a [`ResolveWrite`].
+    pub(super) fn lose_write(&mut self, job: JobId) {
+        let now = self.now;
+        let mut lost = None;
+        self.registry.update_statement(job, |statement| {
+            if let Some(write) = &mut statement.write {
+                write.lost_at_ms = now;
+                lost = Some(write.clone());
+            }
+            if let Some(forwarded) = &mut statement.forwarded {
+                forwarded.is_finished = false;
+            }
+        });
+        if let Some(write) = lost.filter(|it| !it.has_grant) {
+            self.free_locks_of(&write, true);
+        }
+    }
+
+    pub(super) fn resolve_write(&mut self, command: &ResolveWrite) -> Outcome {
+        let job = JobId(command.job);
+        let statement = self.statement(job)?;
+        let lost = statement.lost_write();
+        let Some(write) = lost
+            .filter(|_| statement.attempts == command.attempts)
+            .cloned()
+        else {
+            return Ok(done(false));
+        };
+        let id = statement.session_id.clone();
+        let outcome = command
+            .outcome
+            .as_ref()
+            .ok_or_else(|| malformed("outcome"))?;
+        let end = match outcome {
+            resolve_write::Outcome::Found(result) => Some(End::succeeded(
+                statement.forwarded.is_none().then(|| result.clone()),
+            )),
+            resolve_write::Outcome::Unknown(reason) => Some(in_doubt(reason)),
+            resolve_write::Outcome::Refused(reason) => Some(unwritten(statement, reason)),
+            resolve_write::Outcome::Repeat(_) => (has_intent(statement)
+                || statement.attempts >= MAX_ATTEMPTS)
+                .then(|| unwritten(statement, "it has lost two servers, and may be the cause")),
+        };
+        self.free_locks_of(
+            &write,
+            !matches!(outcome, resolve_write::Outcome::Unknown(_)),
+        );
+        self.registry.update_statement(job, |statement| {
+            statement.recovered = matches!(outcome, resolve_write::Outcome::Found(_));
+            // The plug-in guards a second attempt from its start.
+            statement.write = end.is_none().then(Box::default);
+            if let (resolve_write::Outcome::Repeat(now), Some(access)) =
+                (outcome, &mut statement.access)
+            {
+                access.as_mut().clone_from(now);
+            }
+        });
+        self.statement_changed(job, &id);
+        if let Some(end) = end {
+            self.end(job, end);
+        }
+        Ok(done(true))
+    }
+
+    /// Ends a write before its second attempt if its text may now mean other tables. Returns whether it has ended.
+    pub(super) fn end_if_session_differs(&mut self, job: JobId) -> bool {
+        let Some(statement) = self.statement(job).ok().filter(|it| it.write.is_some()) else {
+            return false;
+        };
+        let id = &statement.session_id;
+        // The registry learns of a change only when its statement ends.
+        let may_be_changing = self.registry.running_statements().any(|it| {
+            let changes_session = || match &it.forwarded {
+                Some(forwarded) => !forwarded.leaves_session_unchanged,
+                None => may_change_session(&it.code),
+            };
+            it.session_id == *id && it.write.is_none() && holds_slot(it) && changes_session()
+        });
+        let is_same = self.session(id).is_ok_and(|it| it.keeps_state)
+            && statement.state_at_start == Some(self.last_state_change(id))
+            && !may_be_changing;
+        if !is_same {
+            let reason = "the schema, settings or temporary objects of its session may have changed since it began";
+            self.end(job, unwritten(statement, reason));
+        }
+        !is_same
+    }
+
+    /// Corrects an end by what the gate knows. That is final, because an ended statement gets no grant.
+    pub(super) fn corrected_by_grant(statement: &StatementRecord, end: End) -> End {
+        let Some(write) = &statement.write else {
+            return end;
+        };
+        let error = end.error.clone().unwrap_or_default();
+        let class = ErrorClass::of_name(&error.error_class);
+        if end.state == StatementState::Succeeded {
+            end
+        } else if statement.is_in_doubt()
+            || (write.has_grant && class == Some(ErrorClass::ServerLost))
+        {
+            in_doubt("its session or its client has ended before the commit was looked up")
+        } else if write.has_grant || end.written != Written::Unknown {
+            end
+        } else if class == Some(ErrorClass::OutcomeUnknown) {
+            unwritten(statement, "its session has not continued on another server")
+        } else {
+            End {
+                written: Written::No,
+                ..end
+            }
+        }
+    }
+}
+
+/// The end of a write that has lost its server, has changed nothing, and does not run again for this reason.
+fn unwritten(statement: &StatementRecord, reason: &str) -> End {
+    if statement.cancel_requested_at_ms != 0 {
+        End::cancelled()
+    } else if statement.timed_out_at_ms != 0 {
+        End::failed(timeout_error(statement))
+    } else {
+        End::failed(ErrorClass::ServerLost.error(format!(
+            "the Spark server was lost, and nothing was written. The statement does not run again, because {reason}"
+        )))
+    }
+}
+
+fn in_doubt(reason: &str) -> End {
+    End::failed(ErrorClass::OutcomeUnknown.error(format!(
+        "the Spark server was lost during the commit, which may or may not have taken effect: {reason}"
+    )))
+}

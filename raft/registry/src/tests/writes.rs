@@ -1,0 +1,256 @@
+//! The gate, proof of death, and the recovery of writes. The numbers are those of the attacks in `ARCHITECTURE.md`.
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::resolve_write::Outcome;
+use libra_proto::registry::*;
+use libra_proto::types::LockReport;
+
+use super::bench::*;
+use super::locks::lock;
+use super::session_states::{bench, change, move_to, note, open_moved};
+
+const LOST: (&str, Written) = ("LIBRA_SERVER_LOST", Written::No);
+const UNKNOWN: (&str, Written) = ("LIBRA_OUTCOME_UNKNOWN", Written::Unknown);
+
+fn attempt(spark: &str) -> String {
+    format!("{spark}/op/{}", incarnation(spark).spark_user_id)
+}
+
+/// Job 1 is a write that runs in the Spark session `spark-a`.
+fn running() -> Bench {
+    let mut bench = bench();
+    let code = "INSERT INTO t VALUES (1)".to_owned();
+    bench.accept(Submit {
+        code,
+        ..submit_to("a", "default", "op")
+    });
+    bench
+}
+
+fn guarded(receipt: Option<&str>) -> Bench {
+    let mut bench = running();
+    assert!(bench.asks(&attempt("spark-a"), receipt));
+    bench
+}
+
+impl Bench {
+    /// Reports an attempt with a lock, from a process of the same name. With a receipt, asks for its grant.
+    fn asks(&mut self, attempt: &str, receipt: Option<&str>) -> bool {
+        let writes = vec![WriteRequest {
+            id: 1,
+            attempt: attempt.to_owned(),
+            asks_for_grant: receipt.is_some(),
+            receipt: receipt.unwrap_or_default().to_owned(),
+        }];
+        let known = self.registry.lock_owner(attempt);
+        let owner = Some(LockOwner {
+            process: attempt.to_owned(),
+            server: SERVER.to_owned(),
+            sequence: known.map_or(1, |it| it.sequence + 1),
+            locks: vec![Lock {
+                attempt: attempt.to_owned(),
+                is_publishing: receipt.is_some(),
+                ticket: known.map_or(0, |it| it.locks.first().map_or(1, |it| it.ticket)),
+                ..lock("s3a://b/t/", true)
+            }],
+            ..LockOwner::default()
+        });
+        let report = LockReport {
+            writes: writes.clone(),
+            ..LockReport::default()
+        };
+        self.done(Kind::SyncLocks(SyncLocks { owner, writes }));
+        self.registry
+            .lock_answer(attempt, &report)
+            .unwrap()
+            .refused_writes
+            .is_empty()
+    }
+
+    fn loses_server(&mut self) {
+        self.done(Kind::ResetSession(move_to(OTHER)));
+        self.done(open_moved(""));
+    }
+
+    fn resolves(&mut self, attempts: u32, outcome: Outcome) -> bool {
+        let outcome = Some(outcome);
+        self.changed(Kind::ResolveWrite(ResolveWrite {
+            job: 1,
+            attempts,
+            outcome,
+        }))
+    }
+
+    fn starts_again(&mut self) -> bool {
+        self.resolves(1, repeat());
+        self.jobs(start(&[1])) == [1]
+    }
+
+    fn outcome(&self) -> (&str, Written) {
+        (self.error_class(1), self.statement(1).written())
+    }
+}
+
+fn repeat() -> Outcome {
+    Outcome::Repeat(StatementAccess::default())
+}
+
+fn death() -> Kind {
+    let (process, proof) = (attempt("spark-a"), "exit code 137".to_owned());
+    Kind::RecordDeath(RecordDeath { process, proof })
+}
+
+#[test]
+fn attack_1_a_grant_outlasts_its_lock() {
+    let mut bench = guarded(Some(""));
+    assert!(bench.asks(&attempt("spark-a"), Some("a later receipt")));
+    bench.done(death());
+    assert_eq!(bench.registry.locks().count(), 0);
+    bench.loses_server();
+    assert_eq!(bench.outcome(), UNKNOWN);
+    assert!(bench.error_message(1).contains("commit to s3a://b/t/, so"));
+}
+
+#[test]
+fn attacks_2_to_4_only_the_current_attempt_gets_a_grant() {
+    let mut bench = guarded(None);
+    assert!(
+        !bench.asks("spark-a/op/mallory", None),
+        "equal ids of another user"
+    );
+    bench.loses_server();
+    assert!(!bench.asks(&attempt("spark-a"), Some("")));
+    assert_eq!(
+        bench.registry.locks().count(),
+        1,
+        "only that user's lock stays"
+    );
+    assert!(bench.starts_again());
+    assert!(!bench.asks(&attempt("spark-a"), Some("")));
+    assert!(bench.asks(&attempt("spark-b"), Some("")));
+    let of_woken_server = Finish {
+        spark_session_id: "spark-a".to_owned(),
+        ..finish(1, 2, StatementState::Cancelled)
+    };
+    assert!(!bench.changed(Kind::Finish(of_woken_server)));
+    assert_eq!(bench.statement(1).attempts, 2);
+}
+
+#[test]
+fn attack_5_no_grant_counts_only_for_a_guarded_write() {
+    let mut bench = running();
+    bench.loses_server();
+    assert_eq!(bench.outcome(), UNKNOWN);
+
+    let mut bench = guarded(None);
+    bench.done(fail("a", 1, "ANY"));
+    assert_eq!(bench.outcome(), LOST);
+    assert!(!bench.asks(&attempt("spark-a"), Some("")));
+}
+
+#[test]
+fn attack_8_a_write_runs_again_only_with_the_same_session_state() {
+    let mut changed = guarded(None);
+    changed.done(note(change(0, &[], &[1])));
+    changed.loses_server();
+    assert!(!changed.starts_again());
+
+    let mut incomplete = guarded(None);
+    incomplete.done(Kind::ResetSession(move_to(OTHER)));
+    incomplete.done(open_moved("a view"));
+    assert!(!incomplete.starts_again());
+
+    let mut overtaken = guarded(None);
+    overtaken.loses_server();
+    assert!(overtaken.starts_again());
+    let code = "USE other".to_owned();
+    overtaken.accept(Submit {
+        code,
+        ..submit_to("a", "default", "use")
+    });
+    assert!(!overtaken.asks(&attempt("spark-b"), Some("")));
+
+    for bench in [changed, incomplete, overtaken] {
+        assert_eq!(bench.outcome(), LOST);
+    }
+}
+
+#[test]
+fn attack_9_a_cancel_waits_for_the_outcome_of_a_commit() {
+    for (receipt, outcome, state) in [
+        (None, repeat(), StatementState::Cancelled),
+        (Some("r"), repeat(), StatementState::Cancelled),
+        (
+            Some("r"),
+            Outcome::Found(ResultManifest::default()),
+            StatementState::Succeeded,
+        ),
+    ] {
+        let mut bench = guarded(receipt);
+        bench.loses_server();
+        bench.done(cancel(1));
+        assert_eq!(bench.resolves(1, outcome), receipt.is_some());
+        assert_eq!(bench.state(1), state);
+        assert_eq!(
+            bench.statement(1).recovered,
+            state == StatementState::Succeeded
+        );
+    }
+    let mut bench = guarded(Some("r"));
+    bench.loses_server();
+    bench.done(close("a"));
+    assert_eq!(bench.outcome(), UNKNOWN);
+}
+
+#[test]
+fn attack_10_there_is_no_third_attempt() {
+    let mut bench = guarded(None);
+    bench.loses_server();
+    assert!(bench.starts_again());
+    bench.done(reset("a", 2, "spark-b", "spark-c"));
+    assert!(
+        !bench.resolves(1, repeat()),
+        "a late decision about the first"
+    );
+    assert!(bench.resolves(2, repeat()));
+    assert_eq!(bench.outcome(), LOST);
+}
+
+#[test]
+fn attack_12_each_try_needs_its_own_grant() {
+    let mut bench = guarded(Some("version 1"));
+    assert!(bench.asks(&attempt("spark-a"), Some("version 2")));
+    bench.loses_server();
+    assert!(
+        bench.asks(&attempt("spark-a"), Some("version 2")),
+        "its answer was lost"
+    );
+    assert!(!bench.asks(&attempt("spark-a"), Some("version 3")));
+    assert_eq!(
+        bench.statement(1).lost_write().unwrap().receipt,
+        "version 2"
+    );
+}
+
+#[test]
+fn attack_18_a_server_that_was_only_given_up_keeps_its_lock() {
+    let bench = guarded(Some(""));
+    let owner = LockOwner {
+        server_id: "removed".to_owned(),
+        ..bench.registry.lock_owners().next().unwrap().clone()
+    };
+    assert!(!bench.registry.is_gone(&owner));
+}
+
+#[test]
+fn attack_19_death_passes_the_lock_to_the_recovery() {
+    let mut bench = guarded(Some("r"));
+    bench.done(death());
+    bench.loses_server();
+    assert_eq!(
+        (bench.registry.locks().count(), bench.jobs(start(&[1]))),
+        (1, vec![])
+    );
+    assert!(bench.starts_again());
+    assert_eq!(bench.registry.locks().count(), 0);
+}
