@@ -89,7 +89,9 @@ libra:
     # master:
     # Maximum number of batches that run at once in the whole cluster; each has a driver of its own.
     max-running: 4
-    # How much of the output of each batch is kept; the rest is dropped.
+    # Longest pause before a batch restarts; the pauses begin at one second, and double.
+    max-restart-pause-seconds: 300
+    # How much of the output of each attempt of a batch is kept; the rest is dropped.
     log-bytes: 64MiB
     # Total size of all files that users have uploaded for batches; more are refused with 429.
     upload-bytes: 10GiB

@@ -25,6 +25,7 @@ impl Kind {
             Self::StatementStarted(_) => EventKind::StatementStarted,
             Self::StatementEnded(_) => EventKind::StatementEnded,
             Self::BatchAccepted(_) => EventKind::BatchAccepted,
+            Self::BatchRestarting(_) => EventKind::BatchRestarting,
             Self::BatchEnded(_) => EventKind::BatchEnded,
             Self::PoolChanged(_) => EventKind::PoolChanged,
             Self::PoolRemoved(_) => EventKind::PoolRemoved,

@@ -1,4 +1,4 @@
-//! API types of batches: programs that run once, as with `spark-submit`.
+//! API types of batches: programs that run as with `spark-submit`.
 
 use std::collections::BTreeMap;
 
@@ -56,13 +56,30 @@ pub struct SubmitBatchRequest {
     #[schema(exclusive_minimum = 0, maximum = 31536000)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_seconds: Option<f64>,
+    /// Whether the program runs again after a failure. The default is `never`.
+    #[serde(default)]
+    pub restart: Restart,
+    /// Maximum number of restarts; only with `on-failure`. If this field is missing, there is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_restarts: Option<u32>,
+}
+
+/// When the program of a batch runs again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Restart {
+    /// The program runs at most once.
+    #[default]
+    Never,
+    /// After a failure or an unknown outcome, once the program has certainly ended. Not after a cancel or a timeout.
+    OnFailure,
 }
 
 /// State of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum BatchState {
-    /// It waits for a slot.
+    /// It waits for a slot, or for its restart.
     Queued,
     /// Its driver starts. The program has not begun.
     Starting,
@@ -135,15 +152,28 @@ impl From<BatchState> for registry::BatchState {
     }
 }
 
-/// A program that runs once.
+/// A program that runs once, unless its request asks for restarts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Batch {
     /// The batch's id, unique in the cluster. Ids are numbered in order of acceptance.
     #[schema(example = "batch-1")]
     pub batch_id: String,
-    /// The batch's state. It never returns to an earlier one.
+    /// The batch's state. Only a restart returns to an earlier one, `queued`.
     pub state: BatchState,
+    /// How often the program has been started.
+    pub attempts: u32,
+    /// Whether the program runs again after a failure.
+    pub restart: Restart,
+    /// The limit of restarts from the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_restarts: Option<u32>,
+    /// When the pause before the next attempt ends; only during that pause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_at: Option<Timestamp>,
+    /// The failure that has caused the last restart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_cause: Option<Error>,
     /// The user who submitted the batch.
     #[schema(example = "anonymous")]
     pub user: String,
@@ -182,7 +212,7 @@ pub struct Batch {
     pub archives: Vec<String>,
     /// When the batch was accepted.
     pub submitted_at: Timestamp,
-    /// When the program began.
+    /// When the first attempt began.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Timestamp>,
     /// When the batch ended.
@@ -200,7 +230,8 @@ pub struct Batch {
     /// The timeout from the request, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// What the start of the driver waits for, in the words of the cluster manager.
+    /// What the start of the driver waits for, in the words of the cluster manager. While `running`: the driver is
+    /// lost, and the restart waits for proof that the program has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
     /// The id of the program's Spark application.
@@ -232,7 +263,7 @@ pub struct Batch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchLog {
-    /// Its length in bytes.
+    /// Its length in bytes, with all attempts.
     pub length: u64,
     /// True if the output was longer than the limit, so that its end is missing.
     pub truncated: bool,
@@ -280,7 +311,7 @@ impl Batch {
         let program = program.unwrap_or_default();
         let (launch, driver) = (record.launch.as_ref(), record.driver.as_ref());
         let state = BatchState::from(record.state());
-        let log = record.log.as_ref().filter(|_| state.has_ended());
+        let log = record.logs().next_back().filter(|_| state.has_ended());
         let started_or_ended = match record.started_at_ms {
             0 => record.completed_at_ms,
             started => started,
@@ -288,6 +319,21 @@ impl Batch {
         Self {
             batch_id: BatchId(record.batch).to_string(),
             state,
+            attempts: record.attempts,
+            restart: record
+                .restart_policy
+                .as_ref()
+                .map_or(Restart::Never, |_| Restart::OnFailure),
+            max_restarts: record
+                .restart_policy
+                .as_ref()
+                .and_then(|it| it.max_restarts),
+            restart_at: record.restart_at_ms().map(Timestamp::at),
+            restart_cause: record
+                .restarts
+                .as_ref()
+                .and_then(|it| it.last_error.as_ref())
+                .map(Error::of),
             user: record.user.clone(),
             pool: record.pool.clone(),
             name: non_empty(&record.name),
@@ -308,14 +354,14 @@ impl Batch {
             execution_time_ms: between(record.started_at_ms, record.completed_at_ms),
             timeout_ms: (record.timeout_ms != 0).then_some(record.timeout_ms),
             waits_for: launch
-                .filter(|_| state == BatchState::Starting)
+                .filter(|_| !state.has_ended())
                 .and_then(|launch| non_empty(&launch.waits_for)),
             application_id: driver.and_then(|driver| non_empty(&driver.application_id)),
             ui_url: driver.and_then(|driver| non_empty(&driver.ui_url)),
             exit_code: record.exit_code,
             error: record.error.as_ref().map(Error::of),
             log: log.map(|log| BatchLog {
-                length: log.length,
+                length: log.end(),
                 truncated: log.truncated,
             }),
             usage: record.usage.unwrap_or_default().into(),

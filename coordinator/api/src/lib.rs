@@ -28,7 +28,7 @@ mod time;
 mod usage;
 mod whole;
 
-pub use batch::{Batch, BatchList, BatchLog, BatchState, StoredFile, SubmitBatchRequest};
+pub use batch::{Batch, BatchList, BatchLog, BatchState, Restart, StoredFile, SubmitBatchRequest};
 pub use batch_driver::{
     BatchCommand, BatchDriverReport, BatchDriverResponse, BatchFile, LogLength, LogNode,
 };

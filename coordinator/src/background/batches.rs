@@ -186,7 +186,7 @@ impl Leader<'_> {
                 target,
             } = copy;
             let key = match batch {
-                Some(batch) => BatchFileKey::Log(batch),
+                Some((batch, attempt)) => BatchFileKey::Log(batch, attempt),
                 None => BatchFileKey::Content(sha256.clone()),
             };
             let files = results.batch_files();
@@ -198,8 +198,9 @@ impl Leader<'_> {
                 continue;
             }
             let nodes = holders.iter().chain([&target]).map(|node| node.0).collect();
-            let of = Some(batch.map_or(Of::Sha256(sha256), |batch| Of::Batch(batch.0)));
-            let put = command::Kind::PutCopies(PutCopies { nodes, of });
+            let of = Some(batch.map_or(Of::Sha256(sha256), |(batch, _)| Of::Batch(batch.0)));
+            let attempt = batch.map_or(0, |(_, attempt)| attempt);
+            let put = command::Kind::PutCopies(PutCopies { nodes, attempt, of });
             self.propose(put).await;
         }
     }
@@ -231,7 +232,7 @@ pub(crate) async fn clean(
 /// How much of a node's disk these files may take together, in bytes.
 #[derive(Debug, Clone, Copy)]
 struct Limits {
-    /// The logs of ended batches.
+    /// The logs of ended attempts.
     logs: u64,
     /// The contents of uploads that the registry no longer refers to.
     contents: u64,
@@ -257,8 +258,8 @@ async fn clean_once(
     registry.view(|registry| {
         for file in stored {
             match &file.key {
-                BatchFileKey::Log(id) => match registry.batch(*id) {
-                    Some(batch) if !batch.state().has_ended() => {}
+                BatchFileKey::Log(id, attempt) => match registry.batch(*id) {
+                    Some(batch) if batch.runs_attempt(*attempt) => {}
                     Some(_) => logs.push(file),
                     None => {
                         past.push(*id);
@@ -280,7 +281,7 @@ async fn clean_once(
         .collect();
     let forgotten: BTreeSet<BatchId> = past.into_iter().filter(|id| !kept.contains(id)).collect();
     let is_useless = |file: &StoredBatchFile| match &file.key {
-        BatchFileKey::Log(id) => forgotten.contains(id),
+        BatchFileKey::Log(id, _) => forgotten.contains(id),
         BatchFileKey::Content(_) => true,
     };
     let mut removed = 0;
@@ -319,7 +320,7 @@ mod tests {
     #[test]
     fn useless_files_and_the_oldest_beyond_the_limit_are_deleted() {
         let file = |batch: u64, minutes: u64, length: u64| StoredBatchFile {
-            key: BatchFileKey::Log(BatchId(batch)),
+            key: BatchFileKey::Log(BatchId(batch), 1),
             length,
             age: Duration::from_mins(minutes),
         };
@@ -332,12 +333,12 @@ mod tests {
         ];
         let deleted = |limit: u64| -> Vec<BatchFileKey> {
             let is_useless =
-                |file: &StoredBatchFile| matches!(file.key, BatchFileKey::Log(BatchId(3 | 5)));
+                |file: &StoredBatchFile| matches!(file.key, BatchFileKey::Log(BatchId(3 | 5), _));
             let deleted = to_delete(files.clone(), limit, is_useless);
             deleted.into_iter().map(|file| file.key).collect()
         };
         let keys = |batches: &[u64]| -> Vec<BatchFileKey> {
-            let keys = batches.iter().map(|id| BatchFileKey::Log(BatchId(*id)));
+            let keys = batches.iter().map(|id| BatchFileKey::Log(BatchId(*id), 1));
             keys.collect()
         };
         assert_eq!(deleted(40), keys(&[3]), "the other one may be new");

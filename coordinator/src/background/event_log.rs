@@ -14,7 +14,7 @@ use libra_proto::secrets;
 use libra_proto::types::{JobId, NodeId};
 use libra_raft::{Events, Handle};
 use libra_service::{BackgroundService, describe_change};
-use prometheus::{IntCounterVec, Opts, Registry as Metrics};
+use prometheus::{IntCounter, IntCounterVec, Opts, Registry as Metrics};
 
 use crate::pool_metrics::PoolMetrics;
 
@@ -40,6 +40,7 @@ pub(crate) struct EventLog {
     /// The last event that has been logged.
     position: Position,
     session_events: IntCounterVec,
+    batch_restarts: IntCounter,
     pools: PoolMetrics,
     service: BackgroundService,
 }
@@ -64,12 +65,18 @@ impl EventLog {
             let _ = session_events.with_label_values(&[event]);
         }
         metrics.register(Box::new(session_events.clone()))?;
+        let batch_restarts = IntCounter::new(
+            "libra_batch_restarts_total",
+            "Failed attempts after which a batch was to restart, while this node was the leader",
+        )?;
+        metrics.register(Box::new(batch_restarts.clone()))?;
         let events = handle.events();
         Ok(Self {
             position: events.newest(),
             node,
             events,
             session_events,
+            batch_restarts,
             pools: PoolMetrics::new(metrics)?,
             service,
             handle,
@@ -110,10 +117,16 @@ impl EventLog {
             Kind::StatementEnded(it) => &it.job_id,
             _ => "",
         };
-        if matches!(kind, Kind::BatchAccepted(_) | Kind::BatchEnded(_)) {
+        if matches!(
+            kind,
+            Kind::BatchAccepted(_) | Kind::BatchRestarting(_) | Kind::BatchEnded(_)
+        ) {
             // Each node has the event, and only the leader logs it.
             if self.handle.leadership().borrow().is_some() {
                 log_batch(kind, log_index);
+                if matches!(kind, Kind::BatchRestarting(_)) {
+                    self.batch_restarts.inc();
+                }
             }
         } else if let Ok(job) = job_id.parse::<JobId>() {
             self.log_statement(kind, job, log_index);
@@ -335,6 +348,19 @@ fn log_batch(kind: &Kind, log_index: u64) {
         Kind::BatchAccepted(it) => {
             let (batch_id, pool, user) = (&it.batch_id, &it.pool, &it.user);
             tracing::info!(batch_id, pool, user, log_index, "batch accepted");
+        }
+        Kind::BatchRestarting(it) => {
+            let (batch_id, attempt, error_class) = (&it.batch_id, it.attempt, &it.error_class);
+            let (proof, pause_ms) = (&it.proof_of_death, it.pause_ms);
+            tracing::warn!(
+                batch_id,
+                attempt,
+                error_class,
+                proof,
+                pause_ms,
+                log_index,
+                "batch restarts"
+            );
         }
         Kind::BatchEnded(it) => {
             let (batch_id, pool, user) = (&it.batch_id, &it.pool, &it.user);

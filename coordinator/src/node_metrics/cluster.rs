@@ -42,6 +42,19 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
 
 fn collect_registry(scrape: &mut Scrape, registry: &Registry) {
     let totals = registry.totals();
+    let lost = registry.unfinished_batches().filter(|batch| {
+        batch.driver.is_some()
+            && batch
+                .launch
+                .as_ref()
+                .is_some_and(|it| !it.waits_for.is_empty())
+    });
+    scrape
+        .gauge(
+            "libra_batches_awaiting_proof",
+            "Batches with a lost driver that cannot restart, because their program may still run",
+        )
+        .set(lost.count() as u64);
     scrape
         .gauge(
             "libra_cluster_sessions",

@@ -432,7 +432,7 @@ impl TestNode {
     /// Deletes the log of a batch, as a node does if all logs take too much room.
     pub(crate) async fn delete_log(&self, batch: u64) {
         let files = self.results.batch_files();
-        let log = BatchFileKey::Log(BatchId(batch));
+        let log = BatchFileKey::Log(BatchId(batch), 1);
         files.remove(&log).await.unwrap();
     }
 

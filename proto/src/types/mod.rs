@@ -2,6 +2,7 @@
 
 mod address;
 mod agents;
+mod attempts;
 mod change;
 mod demand;
 mod error_class;

@@ -44,13 +44,13 @@ impl BatchState {
         }
     }
 
-    /// Whether a batch may go from this state to `next`. No batch returns to an earlier state. Only a running one can
-    /// succeed.
+    /// Whether a batch may go from this state to `next`. Only a restart returns to an earlier state. Only a running
+    /// batch can succeed.
     pub fn may_become(self, next: Self) -> bool {
         match self {
             Self::Queued => matches!(next, Self::Starting | Self::Failed | Self::Cancelled),
             Self::Starting => matches!(next, Self::Running | Self::Failed | Self::Cancelled),
-            Self::Running => next.has_ended(),
+            Self::Running => next.has_ended() || next == Self::Queued,
             Self::Unspecified | Self::Succeeded | Self::Failed | Self::Cancelled => false,
         }
     }

@@ -55,7 +55,9 @@ impl BatchIndex {
         put(&mut self.live, id, present);
         count(&mut self.live_bytes, bytes, present);
         edit(&mut self.pools, &batch.pool, |n| count(n, 1, present));
-        if batch.state() == BatchState::Queued {
+        if batch.restart_at_ms().is_some() {
+            // It cannot take a driver yet, so nobody must leave one to it.
+        } else if batch.state() == BatchState::Queued {
             edit(&mut self.queued, &batch.pool, |users| {
                 edit(users, &batch.user, |n| count(n, 1, present));
             });

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, BatchState, ContentRecord, FileRecord, Holder, NodeRecord, StoredFile,
+    BatchRecord, BatchState, ContentRecord, FileRecord, Holder, LockOwner, NodeRecord, StoredFile,
 };
 use libra_proto::types::{BatchId, NodeId, UserName, user_share};
 
@@ -23,8 +23,8 @@ const MIN_RETENTION_MS: u64 = 3_600_000;
 /// A log or an uploaded file with too few copies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingCopy {
-    /// The ended batch whose log lacks a copy. `None` = the content of an uploaded file lacks a copy.
-    pub batch: Option<BatchId>,
+    /// The batch and its ended attempt whose log lacks a copy. `None` = the content of an uploaded file lacks a copy.
+    pub batch: Option<(BatchId, u32)>,
     /// The SHA-256 of a content. Empty for logs.
     pub sha256: Vec<u8>,
     pub length: u64,
@@ -52,11 +52,34 @@ impl Registry {
     }
 
     /// The batches that have a driver or may get one now, in the order of their acceptance. A queued batch is left out
-    /// while its user must leave the next driver to others.
+    /// while it pauses before a restart, or its user must leave the next driver to others.
     pub fn live_batches(&self) -> impl Iterator<Item = &Arc<BatchRecord>> {
         self.unfinished_batches().filter(move |batch| {
-            batch.state() != BatchState::Queued || !self.must_leave_driver(&batch.user)
+            batch.state() != BatchState::Queued
+                || (batch.restart_at_ms().is_none() && !self.must_leave_driver(&batch.user))
         })
+    }
+
+    /// Whether a program of the batch holds or wants a lock.
+    pub fn batch_has_locks(&self, id: BatchId) -> bool {
+        self.lock_owners()
+            .any(|it| !it.locks.is_empty() && it.server.parse().ok() == Some(id))
+    }
+
+    /// [`Self::is_gone`] for a process of a batch. Its id is `BATCH/ATTEMPT/…`.
+    pub(super) fn is_program_gone(&self, id: BatchId, owner: &LockOwner) -> bool {
+        let Some(batch) = self.batch(id) else {
+            return owner.locks.is_empty();
+        };
+        let attempt = owner
+            .process
+            .split('/')
+            .nth(1)
+            .and_then(|it| it.parse::<u32>().ok());
+        // The end of a batch is no proof: its program can outlive a lost driver.
+        !batch.proof_of_death.is_empty()
+            || attempt.is_some_and(|it| it < batch.attempts)
+            || (batch.state().has_ended() && owner.locks.is_empty())
     }
 
     /// Whether the user must leave the next driver to others. That is the case if the user has reached their share of
@@ -89,7 +112,8 @@ impl Registry {
         let queued: u64 = self.open_queues().flat_map(BTreeMap::values).sum();
         // Below the limit, a batch can stay queued because the waiting driver would need all the memory.
         let is_stuck = |batch: &Arc<BatchRecord>| {
-            let is_paused = self.pool(&batch.pool).is_some_and(|pool| pool.paused);
+            let is_paused = self.pool(&batch.pool).is_some_and(|pool| pool.paused)
+                || batch.restart_at_ms().is_some();
             batch.state() == BatchState::Queued && batch.submitted_at_ms <= since_ms && !is_paused
         };
         let is_full = self.launched_batches() >= self.max_launched_batches();
@@ -170,6 +194,8 @@ impl Registry {
                 is_in_excess || is_due(*position, *at)
             })
             .map(|(_, (_, id))| *id)
+            // Without the record, no proof of death could free the locks.
+            .filter(|id| !self.batch_has_locks(*id))
             .take(limit)
             .collect()
     }
@@ -227,7 +253,7 @@ impl Registry {
         lengths.values().sum()
     }
 
-    /// Finds at most `limit` file contents and logs of ended batches that have too few copies. A content or log without
+    /// Finds at most `limit` file contents and logs of ended attempts that have too few copies. A content or log without
     /// a reachable copy is left out.
     pub fn missing_copies(&self, limit: usize) -> Vec<MissingCopy> {
         let up: Vec<NodeId> = self.up_nodes().map(|node| NodeId(node.node_id)).collect();
@@ -244,17 +270,21 @@ impl Registry {
         });
         let ended = self.index.batches.ended.iter().rev();
         let ended = ended.filter_map(|(_, id)| self.records.batches.get(id));
-        let logs = ended.filter_map(|batch| {
-            let log = batch.log.as_ref().filter(|log| log.length > 0)?;
-            let (holders, target) = self.shortage_of(&log.holders, &up, batch.batch)?;
-            Some(MissingCopy {
-                batch: Some(BatchId(batch.batch)),
-                sha256: Vec::new(),
-                length: log.length,
-                holders,
-                target,
-            })
-        });
+        let batches = ended.chain(self.unfinished_batches());
+        let logs = batches.flat_map(|batch| batch.logs().rev().map(move |log| (batch, log)));
+        // A log has a length only when its attempt has ended.
+        let logs = logs
+            .filter(|(_, log)| log.length > 0)
+            .filter_map(|(batch, log)| {
+                let (holders, target) = self.shortage_of(&log.holders, &up, batch.batch)?;
+                Some(MissingCopy {
+                    batch: Some((BatchId(batch.batch), log.attempt)),
+                    sha256: Vec::new(),
+                    length: log.length,
+                    holders,
+                    target,
+                })
+            });
         contents.chain(logs).take(limit).collect()
     }
 

@@ -121,11 +121,7 @@ impl Registry {
         let Ok(batch) = owner.server.parse::<BatchId>() else {
             return owner.locks.is_empty() && self.server(&owner.server).is_none();
         };
-        match self.batch(batch) {
-            Some(batch) if !batch.state().has_ended() => false,
-            // Without an exit code only the driver is lost. The program may still run.
-            batch => owner.locks.is_empty() || batch.is_some_and(|it| it.exit_code.is_some()),
-        }
+        self.is_program_gone(batch, owner)
     }
 }
 

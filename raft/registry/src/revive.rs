@@ -342,6 +342,7 @@ fn ended_batches(
     let end = |(id, batch): (BatchId, Arc<BatchRecord>)| {
         let mut batch = Arc::unwrap_or_clone(batch);
         batch.log = None;
+        batch.earlier_logs.clear();
         if !batch.state().has_ended() {
             let was = batch.state().label();
             let message = format!(

@@ -16,6 +16,7 @@ pub mod lake;
 mod lost_servers;
 mod mcp;
 pub mod preemption;
+mod restarts;
 pub mod server_groups;
 mod steps;
 mod thrift;
@@ -48,6 +49,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<mcp::Mcp>("mcp"),
     entry::<preemption::Preemption>("preemption"),
     entry::<cluster::Prove>("prove"),
+    entry::<restarts::Restarts>("restarts"),
     entry::<server_groups::ServerGroups>("server-groups"),
     entry::<thrift::Thrift>("thrift"),
 ];

@@ -327,6 +327,14 @@ impl EventView {
                 (self.pool, self.user) = (Some(it.pool.clone()), Some(it.user.clone()));
                 format!("{} in pool {} accepted: {}", it.batch_id, it.pool, it.file)
             }
+            Kind::BatchRestarting(it) => {
+                (self.pool, self.user) = (Some(it.pool.clone()), Some(it.user.clone()));
+                self.error_class = Some(it.error_class.clone());
+                format!(
+                    "{} restarts in {} ms: attempt {} failed with {}",
+                    it.batch_id, it.pause_ms, it.attempt, it.error_class
+                )
+            }
             Kind::BatchEnded(it) => {
                 (self.pool, self.user) = (Some(it.pool.clone()), Some(it.user.clone()));
                 self.error_class = Some(it.error_class.clone()).filter(|class| !class.is_empty());

@@ -69,10 +69,18 @@ async fn cancel(calls: &Calls, id: &str) -> Result<Batch, CallError> {
 
 /// Writes a batch's log to standard output. If `follows` is set, keeps writing until the batch has ended. After a
 /// broken connection, the log continues at the same byte.
-async fn write_log(calls: &Calls, id: &str, follows: bool) -> Result<(), BatchError> {
+async fn write_log(
+    calls: &Calls,
+    id: &str,
+    attempt: Option<u32>,
+    follows: bool,
+) -> Result<(), BatchError> {
     let mut from = 0;
+    let only = attempt
+        .map(|it| format!("&attempt={it}"))
+        .unwrap_or_default();
     loop {
-        let path = format!("/api/v1/batches/{id}/log?from={from}&follow={follows}");
+        let path = format!("/api/v1/batches/{id}/log?from={from}&follow={follows}{only}");
         let request = || calls.request(Method::GET, &path);
         let mut log = calls
             .send("reading the log", OnRefused::Retry, request)
@@ -94,8 +102,10 @@ async fn write_log(calls: &Calls, id: &str, follows: bool) -> Result<(), BatchEr
         }
         // A coordinator that shuts down ends the log early.
         let batch = read(calls, id, 0).await?;
-        let has_ended = batch.state.has_ended();
-        let log = batch.log.filter(|_| has_ended);
+        let runs =
+            |attempt| attempt == batch.attempts && batch.state == libra_api::BatchState::Running;
+        let has_ended = attempt.map_or(batch.state.has_ended(), |it| !runs(it));
+        let log = batch.log.filter(|_| has_ended && attempt.is_none());
         if log.is_some_and(|log| (from as u64) < log.length) || (follows && !has_ended) {
             continue;
         }

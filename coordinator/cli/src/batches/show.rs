@@ -67,6 +67,9 @@ enum BatchesCommand {
         /// Goes on until the batch has ended.
         #[arg(long, short)]
         follow: bool,
+        /// Only the output of this attempt, counted from 1 [default: all attempts].
+        #[arg(long, value_name = "NUMBER")]
+        attempt: Option<u32>,
     },
     /// Cancels a batch.
     Cancel {
@@ -110,7 +113,11 @@ async fn run(arguments: BatchesArguments) -> Result<(), BatchError> {
             sink.show(&list)
         }
         BatchesCommand::Show { batch } => sink.show(&read(&calls, &batch, 0).await?),
-        BatchesCommand::Log { batch, follow } => write_log(&calls, &batch, follow).await,
+        BatchesCommand::Log {
+            batch,
+            follow,
+            attempt,
+        } => write_log(&calls, &batch, attempt, follow).await,
         BatchesCommand::Cancel { batch } => {
             let after = cancel(&calls, &batch).await?;
             let state = json_name(after.state);
@@ -150,6 +157,10 @@ fn row(batch: &Batch, now: DateTime<Utc>) -> Fields {
             Cell::number(age(batch.submitted_at.millis(), now)),
         ),
         ("RAN", Cell::number(span(from, until))),
+        (
+            "ATTEMPTS",
+            Cell::number(batch.attempts.to_string()).optional(),
+        ),
         ("EXIT", Cell::number(or_empty(batch.exit_code))),
     ]
 }
@@ -169,6 +180,10 @@ impl Printable for Batch {
             ("writes", Cell::text(self.writes.join(", "))),
             ("submitted", time(Some(self.submitted_at))),
             ("started", time(self.started_at)),
+            (
+                "restart cause",
+                Cell::text(or_empty(self.restart_cause.as_ref().map(|it| &it.message))),
+            ),
             ("completed", time(self.completed_at)),
             (
                 "error",
@@ -186,7 +201,7 @@ impl Printable for Batch {
         ];
         let log = format!("its log: libra batches log {}", self.batch_id);
         let page = Page::default().facts(facts.chain(other_facts(self, &shown)));
-        if self.state == BatchState::Queued {
+        if self.state == BatchState::Queued && self.attempts == 0 {
             page
         } else {
             page.line(log)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use libra_api::{Batch, BatchState, SubmitBatchRequest};
+use libra_api::{Batch, BatchState, Restart, SubmitBatchRequest};
 use reqwest::Method;
 use uuid::Uuid;
 
@@ -61,6 +61,12 @@ pub struct SubmitArguments {
     /// Ends the program after this time, such as 2h, queue time included.
     #[arg(long, value_name = "TIME", value_parser = length)]
     timeout: Option<Duration>,
+    /// With on-failure, the program runs again after a failure, with growing pauses.
+    #[arg(long, value_name = "WHEN", default_value = "never", value_parser = ["never", "on-failure"])]
+    restart: String,
+    /// Restarts the program at most this often [default: no limit].
+    #[arg(long, value_name = "NUMBER")]
+    max_restarts: Option<u32>,
     /// Prints the id of the batch, and does not wait for its end.
     #[arg(long)]
     detach: bool,
@@ -149,6 +155,12 @@ fn request(arguments: SubmitArguments) -> Result<(Uploads, SubmitBatchRequest), 
         name: Some(name),
         pool: arguments.pool,
         tags: arguments.tag,
+        restart: if arguments.restart == "never" {
+            Restart::Never
+        } else {
+            Restart::OnFailure
+        },
+        max_restarts: arguments.max_restarts,
         timeout_seconds: arguments.timeout.map(|timeout| timeout.as_secs_f64()),
     };
     Ok((uploads, request))
@@ -181,7 +193,7 @@ async fn follow(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
     let mut said = String::new();
     loop {
         let batch = read(calls, id, 0).await?;
-        if !matches!(batch.state, BatchState::Queued | BatchState::Starting) {
+        if batch.attempts > 0 || batch.state.has_ended() {
             break;
         }
         polls += 1;
@@ -193,7 +205,7 @@ async fn follow(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
         tokio::time::sleep(QUEUE_POLL).await;
     }
     // A log error must not replace the program's exit code, or a scheduler would run the program again.
-    if let Err(error) = write_log(calls, id, true).await {
+    if let Err(error) = write_log(calls, id, None, true).await {
         tell(&format!("the rest of the log is not shown: {error}"));
     }
     loop {
@@ -219,7 +231,8 @@ fn report(batch: &Batch) -> Result<(), Failure> {
     let id = &batch.batch_id;
     let took = batch.started_at.zip(batch.completed_at);
     let took = took.map(|(from, to)| format!(" after {}", span(from.millis(), to.millis())));
-    let took = took.unwrap_or_default();
+    let attempts = (batch.attempts > 1).then(|| format!(" and {} attempts", batch.attempts));
+    let took: String = took.into_iter().chain(attempts).collect();
     if batch.state == BatchState::Succeeded {
         tell(&format!("{id} succeeded{took}"));
         return Ok(());

@@ -100,7 +100,10 @@ pub struct Batches {
     /// Maximum number of batches that run at once in the whole cluster; each has a driver of its own.
     #[key(default = "4", one = |v| whole(v, 1, MAX_COUNT))]
     pub max_running: u32,
-    /// How much of the output of each batch is kept; the rest is dropped.
+    /// Longest pause before a batch restarts; the pauses begin at one second, and double.
+    #[key(name = "max-restart-pause-seconds", default = "300", one = |v| seconds(v, 1))]
+    pub max_restart_pause: Duration,
+    /// How much of the output of each attempt of a batch is kept; the rest is dropped.
     #[key(default = "64MiB", one = |v| bytes(v, 1 << 10, 1 << 40))]
     pub log_bytes: u64,
     /// Total size of all files that users have uploaded for batches; more are refused with 429.

@@ -19,6 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::decide::{self, Act, Observed};
 use super::launch::{end_failed_batch, launch, put_launch};
+use super::restarts::{end_pauses, prove_deaths};
 use crate::launches::Launches;
 
 /// Interval between two checks of all drivers.
@@ -51,7 +52,7 @@ pub async fn run(service: BackgroundService, registry: RaftRegistry, identity: N
         launcher: libra_launch::for_batches(&config, &settings),
     });
     let mut controller = Controller {
-        launches,
+        launches: Arc::clone(&launches),
         settings,
         leads_since: None,
         drivers: BTreeMap::new(),
@@ -59,7 +60,11 @@ pub async fn run(service: BackgroundService, registry: RaftRegistry, identity: N
         machines_asked_at: None,
         cleaned_at: None,
     };
-    controller.watch().await;
+    tokio::join!(
+        controller.watch(),
+        prove_deaths(&launches),
+        end_pauses(&launches)
+    );
 }
 
 struct Controller {
@@ -264,7 +269,7 @@ impl Controller {
         let silent_since = reported.max(self.leads_since);
         let elapsed = |since: Option<Instant>| since.map_or(Duration::ZERO, |it| it.elapsed());
         // The registry knows of an admission before this node has noted the driver's first report.
-        let since_admission = Duration::from_millis(now_ms.saturating_sub(batch.started_at_ms));
+        let since_admission = Duration::from_millis(now_ms.saturating_sub(batch.admitted_at_ms));
         let silence = elapsed(silent_since).min(since_admission);
         let was_asked = driver.asked_at.is_some_and(|at| at.elapsed() < silence);
         Observed {
@@ -320,7 +325,10 @@ impl Controller {
             }
             Act::Lose(reason) => {
                 tracing::warn!(batch = %id, reason, "the driver of a batch is lost");
-                self.launches.service.end_lost_batch(id, &reason).await;
+                self.launches
+                    .service
+                    .end_lost_batch(&batch, &reason, false)
+                    .await;
             }
         }
     }

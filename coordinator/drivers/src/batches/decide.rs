@@ -18,16 +18,17 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// A driver's process must send its first report within this time. A process that replaces a killed driver gets the
 /// same time, because a JVM starts slowly on a busy machine.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(300);
-/// Maximum number of launches for a batch. A launch is repeated if its driver ends before it is admitted.
+/// Maximum number of launches for an attempt. A launch is repeated if its driver ends before it is admitted.
 const MAX_LAUNCHES: u32 = 10;
 /// After this time without a report, the cluster manager is asked whether the admitted driver still runs.
 pub(crate) const MAX_SILENCE: Duration = Duration::from_secs(20);
 /// If a driver's machine or pod is gone, the driver's last report can still arrive for this long.
-const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(45);
+pub(super) const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(45);
 /// If a driver's state is unknown, the admitted driver counts as lost after this time without a report.
 const MAX_UNKNOWN_SILENCE: Duration = Duration::from_secs(600);
 /// If a batch must stop, its driver is killed after this time without a report.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const WAITS_FOR_PROOF: &str = "a report of its silent driver, or proof that its program has ended";
 /// Spark's settings for the memory of a program's processes, and their default in MiB.
 const MEMORY: [&str; 2] = ["spark.driver.memory", "spark.executor.memory"];
 const DEFAULT_MEMORY: u64 = 1_024;
@@ -87,6 +88,7 @@ fn has_submission(batch: &BatchRecord) -> bool {
 pub(crate) fn next_act(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
     match batch.state() {
         BatchState::Starting => starting(batch, observed),
+        BatchState::Running if batch.may_restart() => awaiting_proof(batch, observed),
         BatchState::Running => running(batch, observed),
         BatchState::Queued
         | BatchState::Succeeded
@@ -113,7 +115,8 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
         Some(
             DriverState::Ended(reason) | DriverState::Failed(reason) | DriverState::Gone(reason),
         ) => {
-            return Some(if launch.attempt < MAX_LAUNCHES {
+            let earlier = batch.restarts.as_ref().map_or(0, |it| it.launches);
+            return Some(if launch.attempt.saturating_sub(earlier) < MAX_LAUNCHES {
                 Act::Launch
             } else {
                 Act::Fail(format!("no driver could start: {reason}"))
@@ -130,6 +133,13 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
         Some(DriverState::Waiting(waits_for)) => waits_for,
     };
     (waits_for != launch.waits_for).then(|| Act::RecordWait(waits_for.to_owned()))
+}
+
+/// A batch that can restart is never given up: its driver may come back, or the proof of its death may come.
+fn awaiting_proof(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
+    let is_silent = observed.silence > LAST_REPORT_TIMEOUT;
+    let waits_for = if is_silent { WAITS_FOR_PROOF } else { "" };
+    (batch.launch.as_ref()?.waits_for != waits_for).then(|| Act::RecordWait(waits_for.to_owned()))
 }
 
 fn running(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
@@ -154,12 +164,22 @@ fn running(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
     }
 }
 
-/// Whether a driver belongs to an ended batch of this cluster. `batch` is the record with the driver's batch id.
+/// Whether a driver belongs to an ended attempt in this cluster. `batch` is the record with the driver's batch id.
 ///
 /// An unknown batch proves nothing, because this node may have lost the leadership and missed the submission.
 pub(crate) fn is_leftover(driver: &ListedDriver, batch: Option<&BatchRecord>) -> bool {
     batch.is_some_and(|batch| {
-        batch.state().has_ended() && batch_application_id(batch) == driver.application
+        let present = batch_application_id(batch);
+        // The id ends with the number of restarts.
+        let parts = present
+            .rsplit_once('-')
+            .zip(driver.application.rsplit_once('-'));
+        parts.is_some_and(|((own, _), (its, restarts))| {
+            let is_earlier = restarts
+                .parse()
+                .is_ok_and(|it: u32| it < batch.restart_count());
+            own == its && (is_earlier || batch.state().has_ended())
+        })
     })
 }
 

@@ -188,6 +188,10 @@ impl Launcher for Kubernetes {
     }
 
     async fn proof_of_death(&self, _: &str, submission: &str) -> Option<String> {
+        // The driver may be from a time with another cluster manager.
+        if !submission.starts_with("libra-") && !submission.contains(':') {
+            return None;
+        }
         proof(&self.ask_pod(Method::GET, submission).await.ok()?.1)
     }
 

@@ -48,7 +48,7 @@ pub(crate) async fn create(call: Call, Body(body): Body<NewBatch>) -> Result<Res
         archives: resources.archives.unwrap_or_default(),
         name: resources.name,
         tags: call.tags.clone(),
-        timeout_seconds: None,
+        ..SubmitBatchRequest::default()
     };
     let submission = BatchSubmission {
         request,

@@ -52,7 +52,7 @@ impl Logs {
             let mut log = call
                 .services
                 .batches
-                .batch_log(&call.caller, batch, offset, false)
+                .batch_log(&call.caller, batch, None, offset, false)
                 .await?;
             let mut rest = Vec::new();
             while line < end {
@@ -88,7 +88,7 @@ impl Logs {
         let mut log = call
             .services
             .batches
-            .batch_log(&call.caller, batch, index.bytes(), false)
+            .batch_log(&call.caller, batch, None, index.bytes(), false)
             .await?;
         while let Some(part) = log.next().await {
             index.add(&part?);

@@ -326,6 +326,7 @@ pub fn describe_change(kind: &Kind) -> Option<(&'static str, Value)> {
         Kind::SessionEnded(it) => of("session-ended", it),
         Kind::SessionMoved(it) => of("session-moved", it),
         Kind::BatchAccepted(it) => of("batch-accepted", it),
+        Kind::BatchRestarting(it) => of("batch-restarting", it),
         Kind::BatchEnded(it) => of("batch-ended", it),
         Kind::PoolChanged(it) => of("pool-changed", it),
         Kind::PoolRemoved(it) => of("pool-removed", it),

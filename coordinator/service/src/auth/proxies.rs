@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use libra_config::{Proxy, ProxyHost};
 use libra_identity::ldap::{self, Answer};
-use libra_proto::registry::{ExternalGroups, GroupSource, UserRecord};
+use libra_proto::registry::{BatchRecord, ExternalGroups, GroupSource, UserRecord};
 use libra_proto::types::{BatchId, SessionId, UserName, sorted_names};
 use tokio::net::lookup_host;
 use tokio::sync::Mutex;
@@ -299,6 +299,76 @@ impl AuthService {
             self.recent_uses.note(&identity);
         }
         Ok(identity)
+    }
+
+    /// The user of a batch with their present role and groups; `None` if authentication is off. The expiry of the
+    /// request's credential does not count, as for a program that keeps running.
+    pub(crate) async fn identity_for_restart(
+        &self,
+        batch: &BatchRecord,
+    ) -> Result<Option<Identity>, ServiceError> {
+        if !self.requires_authentication() {
+            return Ok(None);
+        }
+        let (user, proxy) = (batch.user.as_str(), batch.proxy.as_str());
+        let record_of = |name| {
+            self.core
+                .view(|it| it.user(name).cloned())
+                .unwrap_or_default()
+        };
+        let (record, policy) = (
+            record_of(user),
+            batch.restart_policy.clone().unwrap_or_default(),
+        );
+        let external = match policy.external {
+            Some(then) if then.source() == GroupSource::Ldap => {
+                let groups = self.groups_in_directory(user, Instant::now()).await?;
+                groups.ok_or_else(|| {
+                    forbidden(format!("`{user}` is no longer in the LDAP directory"))
+                })?
+            }
+            // Libra cannot ask an identity provider or a certificate, so their groups count as last seen.
+            Some(then) => {
+                let mut seen = record.external.iter().chain(&record.other_external);
+                let seen = seen.find(|it| {
+                    it.source == then.source && record.external_seen_at_ms > batch.submitted_at_ms
+                });
+                seen.map_or(then.names, |it| it.names.clone())
+            }
+            None if proxy.is_empty() => Vec::new(),
+            None => record.external_groups().to_vec(),
+        };
+        let groups = sorted_names(external.iter().chain(&record.own_groups));
+        let role = if policy.was_admin && record.is_admin {
+            Role::Admin
+        } else {
+            self.role("", user, &groups)
+        };
+        let security = &self.core.options.config.security;
+        let may_act = match security.proxies.get(proxy) {
+            Some(lists) => lists.includes(user, &groups) && role != Role::Admin,
+            None => proxy.is_empty() || record_of(proxy).access(&security.admins).is_admin,
+        };
+        if !may_act {
+            return Err(forbidden(format!(
+                "`{proxy}` can no longer act as `{user}`"
+            )));
+        }
+        Ok(Some(Identity {
+            user: user.parse().map_err(ServiceError::internal)?,
+            groups,
+            role,
+            credential: batch.credential,
+            external: None,
+            expires_at_ms: 0,
+            ends_at_ms: u64::MAX,
+            grace_ends_at_ms: u64::MAX,
+            has_expired: false,
+            is_reader: false,
+            token_id: String::new(),
+            replaced_at_ms: None,
+            proxy: None,
+        }))
     }
 
     /// Whether the user was an administrator with another kind of login than the last. The directory is left out, because

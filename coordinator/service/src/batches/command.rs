@@ -126,9 +126,15 @@ fn lists(program: &BatchProgram) -> [(&'static str, &'static str, &[String]); 4]
 }
 
 /// The id of a batch's Spark application on Kubernetes. It includes the time of the submission, because another Libra
-/// cluster in the same namespace can have a batch with the same number.
+/// cluster in the same namespace can have a batch with the same number. Each restart gets another id, because Spark
+/// finds its executors by it.
 pub fn batch_application_id(batch: &BatchRecord) -> String {
-    format!("libra-{}-{}", BatchId(batch.batch), batch.submitted_at_ms)
+    format!(
+        "libra-{}-{}-{}",
+        BatchId(batch.batch),
+        batch.submitted_at_ms,
+        batch.restart_count()
+    )
 }
 
 /// The master, as the program reaches it.

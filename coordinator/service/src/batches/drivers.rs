@@ -16,7 +16,9 @@ use libra_proto::registry::{
 };
 use libra_proto::secrets;
 use libra_proto::text::hex;
-use libra_proto::types::{BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL};
+use libra_proto::types::{
+    BatchId, ErrorClass, LockAnswer, LockReport, NodeId, PLUGIN_PROTOCOL, sorted_names,
+};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
@@ -54,16 +56,13 @@ impl BatchService {
         let has_secret = |it: &Arc<BatchRecord>| {
             it.driver.is_some() && Sha256::digest(program_secret(it)) == Sha256::digest(secret)
         };
-        if !self
-            .core
-            .view(|registry| registry.batch(id).is_some_and(has_secret))
-        {
+        let Some(batch) = self.batch_in_registry(id).filter(has_secret) else {
             return Err(ServiceError::unknown_batch(id).hidden());
-        }
+        };
         check_size(report)?;
         let owner = LockOwner {
-            // With the prefix, a program cannot touch the locks of others.
-            process: format!("{id}/{}", report.process),
+            // With the prefix, a program cannot touch the locks of others, and its locks end with its attempt.
+            process: format!("{id}/{}/{}", batch.attempts, report.process),
             server: id.to_string(),
             ..LockOwner::default()
         };
@@ -105,8 +104,7 @@ impl BatchService {
                 })
                 .await?;
                 let latest = self.batch_in_registry(id);
-                let latest = latest.unwrap_or(batch);
-                if latest.state() == BatchState::Running {
+                if let Some(latest) = latest.filter(|it| it.runs_attempt(batch.attempts)) {
                     Ok(self.response_to(&latest))
                 } else {
                     Ok(self.unwanted())
@@ -134,6 +132,23 @@ impl BatchService {
         secret: &str,
         report: &BatchDriverReport,
     ) -> Result<BatchDriverResponse, ServiceError> {
+        // Nobody could prove the death of a driver whose submission is not recorded. If the record never comes, the
+        // leader launches another driver.
+        let is_unrecorded = |it: &BatchRecord| {
+            let has_no_id = it
+                .launch
+                .as_ref()
+                .is_some_and(|it| it.submission.is_empty());
+            it.may_restart() && it.state() == BatchState::Starting && has_no_id
+        };
+        self.wait_while(id, Instant::now() + MAX_RESPONSE_DELAY, is_unrecorded)
+            .await?;
+        if self
+            .batch_in_registry(id)
+            .is_some_and(|it| is_unrecorded(&it))
+        {
+            return Err(ServiceError::no_leader(false));
+        }
         let admit = command::Kind::AdmitDriver(AdmitDriver {
             batch: id.0,
             process_id: report.driver.clone(),
@@ -156,6 +171,22 @@ impl BatchService {
         let config = self.core.config();
         let launch = config.batch_launch().unwrap_or_default();
         let mut submit = batch_submit(&config, &launch, &batch);
+        if let Some(error) = batch
+            .restarts
+            .as_ref()
+            .and_then(|it| it.last_error.as_ref())
+        {
+            let cause = error
+                .message
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .trim_end_matches(':');
+            submit.notes.insert(
+                0,
+                format!("attempt {} begins, because {cause}", batch.attempts),
+            );
+        }
         if let Some(registry_id) = self.core.view(|it| it.registry_id().map(str::to_owned)) {
             let (secret, urls) = (
                 program_secret(&batch),
@@ -221,8 +252,14 @@ impl BatchService {
             .view(|registry| registry.log_nodes_for(&holders, id.0));
         let present: Vec<u64> = holders.iter().map(|it| it.node_id).collect();
         let has_new_node = wanted.iter().any(|node| !present.contains(node));
-        let usage = report.usage.map(Into::into).or(batch.usage);
-        let (reads, writes) = (first_names(&report.reads), first_names(&report.writes));
+        let usage = report
+            .usage
+            .map(|it| batch.with_earlier_usage(it.into()))
+            .or(batch.usage);
+        let (reads, writes) = (
+            first_names(&report.reads, &batch.reads),
+            first_names(&report.writes, &batch.writes),
+        );
         let has_new_tables = reads.len() > batch.reads.len() || writes.len() > batch.writes.len();
         if driver == known && usage == batch.usage && !has_new_node && !has_new_tables {
             return Ok(Arc::clone(batch));
@@ -238,7 +275,9 @@ impl BatchService {
         // The registry refuses the change if the batch has ended in the meantime.
         let _ = self.core.try_propose(caller, update).await?;
         let latest = self.batch_in_registry(id);
-        Ok(latest.unwrap_or_else(|| Arc::clone(batch)))
+        Ok(latest
+            .filter(|it| it.runs_attempt(batch.attempts))
+            .unwrap_or_else(|| Arc::clone(batch)))
     }
 
     /// Ends the batch with the outcome that its driver reports, provided that a node has the whole log. The driver has
@@ -275,7 +314,9 @@ impl BatchService {
             log_length,
             log_truncated: length > log_length,
             log_nodes,
-            usage: report.usage.map(Into::into),
+            usage: report.usage.map(|it| batch.with_earlier_usage(it.into())),
+            // The driver sends this report only when no process of the program is left.
+            proof_of_death: "its driver has seen the end".to_owned(),
         });
         match self.core.try_propose(caller, end).await? {
             Ok(_) => Ok(self.unwanted()),
@@ -343,8 +384,9 @@ impl BackgroundService {
     }
 }
 
-/// The first names of tables that fit into a batch's record.
-fn first_names(names: &[String]) -> Vec<String> {
+/// The first names of tables that fit into a batch's record. `known` also has those of earlier attempts.
+fn first_names(reported: &[String], known: &[String]) -> Vec<String> {
+    let names = sorted_names(reported.iter().chain(known));
     let mut bytes = 0;
     let fitting = names.iter().take_while(|name| {
         bytes += name.len() + 1;

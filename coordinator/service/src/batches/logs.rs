@@ -1,4 +1,5 @@
 //! The output of batches. The driver of a batch sends it to several nodes, and each node can show it.
+//! Each attempt has a file of its own. A reader gets them one after another, as one log.
 //!
 //! **Invariant:** a reader gets each byte once, in order. If a node fails, the next one that has the log continues at the
 //! same byte.
@@ -30,6 +31,8 @@ pub type LogStream = Pin<Box<dyn Stream<Item = Result<Bytes, ServiceError>> + Se
 struct Reader {
     service: Arc<BatchService>,
     batch: BatchId,
+    /// The only attempt to read; `None` = all. `at` counts from the first byte of what is read.
+    attempt: Option<u32>,
     at: u64,
     follows: bool,
     /// When the last bytes were read.
@@ -38,14 +41,16 @@ struct Reader {
 
 impl BatchService {
     /// Reads a batch's output, starting at the byte `from`. If `follows` is true, the stream continues until the batch
-    /// has ended. Otherwise the stream ends after the output that exists now.
+    /// has ended. Otherwise the stream ends after the output that exists now. With `attempt`, the output is only
+    /// that of this attempt.
     ///
     /// # Errors
-    /// When there is no such batch, the caller may not read its output, or there is no leader.
+    /// When there is no such batch or attempt, the caller may not read its output, or there is no leader.
     pub async fn batch_log(
         self: &Arc<Self>,
         caller: &Caller,
         id: BatchId,
+        attempt: Option<u32>,
         from: u64,
         follows: bool,
     ) -> Result<LogStream, ServiceError> {
@@ -54,17 +59,28 @@ impl BatchService {
             let message = format!("the log of `{id}` is for its user only");
             return Err(forbidden(message));
         }
+        if let Some(wrong) = attempt.filter(|it| !(1..=found.attempts).contains(it)) {
+            let allowed = format!(
+                "an attempt that has begun, counted from 1; `{id}` has {}",
+                found.attempts
+            );
+            return Err(ServiceError::invalid("attempt", wrong.to_string(), allowed));
+        }
         self.core.audit_log_read(caller, &found);
         let mut reader = Reader {
             service: self.clone(),
             batch: id,
+            attempt,
             at: from,
             follows,
             since: Instant::now(),
         };
-        // An error before the first byte becomes an error response, not a broken stream. But a batch that has just been
-        // submitted may write no output for a long time.
-        let may_be_silent = follows && !found.state().has_ended();
+        // An error before the first byte becomes an error response, not a broken stream. But a program may write no
+        // output for a long time.
+        let is_stored = reader
+            .part(&found)
+            .is_some_and(|(log, _)| !found.runs_attempt(log.attempt));
+        let may_be_silent = follows && !found.state().has_ended() && !is_stored;
         let first = if may_be_silent {
             None
         } else {
@@ -83,7 +99,7 @@ impl BatchService {
         })
     }
 
-    /// Reads at most the last `max` bytes of a batch's output. Also returns the offset of the first byte that was
+    /// Reads at most the last `max` bytes of the latest attempt. Also returns the offset of the first byte that was
     /// read.
     ///
     /// # Errors
@@ -95,19 +111,19 @@ impl BatchService {
         max: u64,
     ) -> Result<(u64, Vec<u8>), ServiceError> {
         let found = self.batch_record(caller, id).await?;
-        let log = found.log.clone().unwrap_or_default();
-        let length = if found.state().has_ended() {
-            log.length
-        } else {
+        let log = found.logs().next_back().cloned().unwrap_or_default();
+        let length = if found.runs_attempt(log.attempt) {
             let files = self.core.results.batch_files();
-            let key = BatchFileKey::Log(id);
+            let key = BatchFileKey::Log(id, log.attempt);
             match files.length_here(&key).await {
                 Ok(Some(length)) => length,
                 Ok(None) | Err(_) => self.stored_log(&found).await.0,
             }
+        } else {
+            log.length
         };
-        let from = length.saturating_sub(max);
-        let mut parts = self.batch_log(caller, id, from, false).await?;
+        let from = log.offset + length.saturating_sub(max);
+        let mut parts = self.batch_log(caller, id, None, from, false).await?;
         let mut end = Vec::new();
         while let Some(part) = parts.next().await {
             end.extend_from_slice(&part?);
@@ -115,10 +131,10 @@ impl BatchService {
         Ok((from, end))
     }
 
-    /// The length of the longest copy of a batch's output, in bytes, and the nodes that have such a copy.
+    /// The length of the longest copy of the latest attempt's log, in bytes, and the nodes that have such a copy.
     pub(super) async fn stored_log(&self, batch: &BatchRecord) -> (u64, Vec<u64>) {
         let holders = batch.log.clone().unwrap_or_default().holders;
-        let key = BatchFileKey::Log(BatchId(batch.batch));
+        let key = BatchFileKey::Log(BatchId(batch.batch), batch.attempts);
         let files = self.core.results.batch_files();
         let lengths = files
             .lengths(&key, self.core.registry.node_id(), &holders)
@@ -142,12 +158,12 @@ impl BatchService {
         offset: u64,
         data: Bytes,
     ) -> Result<u64, ServiceError> {
-        self.batch_of_driver(caller, id, secret).await?;
+        let batch = self.batch_of_driver(caller, id, secret).await?;
         let limit = self.core.config().batches.log_bytes;
         let room = usize::try_from(limit.saturating_sub(offset)).unwrap_or(usize::MAX);
         let data = data.slice(..data.len().min(room));
         let files = self.core.results.batch_files();
-        match files.append(id, offset, data).await {
+        match files.append(id, batch.attempts, offset, data).await {
             Ok(length) | Err(BatchFileError::Gap { length }) => Ok(length),
             Err(error) => Err(unreadable(format!("the log of `{id}`"), &error)),
         }
@@ -158,27 +174,36 @@ impl Reader {
     /// Waits for the next bytes. `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, ServiceError> {
         loop {
-            // Reads the batch's state before the log. So if the batch has ended, the read finds all of its output.
-            let (log, has_ended) = self.log().await?;
-            if has_ended && self.at >= log.length {
-                return Ok(None);
-            }
+            // Reads the batch's state before the log. So if an attempt has ended, the read finds all of its output.
+            let batch = self.service.find_batch(self.batch).await?;
             let files = self.service.core.results.batch_files();
-            let key = BatchFileKey::Log(self.batch);
+            let none = BatchLog::default();
+            let (log, at) = match self.part(&batch) {
+                Some((log, Some(at))) => (log, at),
+                // The record no longer has the oldest attempts.
+                Some((log, None)) => {
+                    return Err(self.deleted(&batch, log.attempt.saturating_sub(1)));
+                }
+                None if batch.state().has_ended() || self.attempt.is_some() => return Ok(None),
+                None => (&none, 0),
+            };
+            // Only the log of an ended attempt has a length.
+            let has_ended = log.length > 0;
+            let key = BatchFileKey::Log(self.batch, log.attempt);
             let read = if log.holders.is_empty() {
-                // The program has not begun.
+                // The next attempt has not begun.
                 Ok(Bytes::new())
             } else {
-                files.read(&key, &log.holders, self.at).await
+                files.read(&key, &log.holders, at).await
             };
             let has_nothing = matches!(&read, Ok(data) if data.is_empty());
             if has_ended && has_nothing && files.is_deleted(&key, &log.holders).await {
-                return Err(self.deleted());
+                return Err(self.deleted(&batch, log.attempt));
             }
             match read {
                 Ok(mut data) if !data.is_empty() => {
                     if has_ended {
-                        let left = usize::try_from(log.length - self.at).unwrap_or(usize::MAX);
+                        let left = usize::try_from(log.length - at).unwrap_or(usize::MAX);
                         data.truncate(left);
                     }
                     self.at += data.len() as u64;
@@ -203,21 +228,43 @@ impl Reader {
     }
 
     /// The error for a log that the nodes have deleted.
-    fn deleted(&self) -> ServiceError {
+    fn deleted(&self, batch: &BatchRecord, attempt: u32) -> ServiceError {
+        let (part, hint) = if attempt < batch.attempts {
+            (
+                format!("attempt {attempt} of "),
+                ". Ask for a later attempt with `attempt` or --attempt",
+            )
+        } else {
+            (String::new(), "")
+        };
         let limit = self.service.core.config().batches.all_log_bytes();
         let message = format!(
-            "the log of `{}` was deleted: a coordinator keeps at most {limit} bytes of logs, 100 times \
-             libra.batches.log-bytes, and deletes the oldest first",
+            "the log of {part}`{}` was deleted: a coordinator keeps at most {limit} bytes of logs, 100 times \
+             libra.batches.log-bytes, and deletes the oldest first{hint}",
             self.batch
         );
         ServiceError::new(ErrorCode::ResultExpired, message)
     }
 
-    /// The batch's log, and whether the batch has ended.
-    async fn log(&self) -> Result<(BatchLog, bool), ServiceError> {
-        let batch = self.service.find_batch(self.batch).await?;
-        let log = batch.log.clone().unwrap_or_default();
-        Ok((log, batch.state().has_ended()))
+    /// The log of the attempt that has the next byte, and the position of that byte in it. The position is `None` if the
+    /// byte was in a log before this one, which the batch has forgotten.
+    fn part<'a>(&self, batch: &'a BatchRecord) -> Option<(&'a BatchLog, Option<u64>)> {
+        let oldest = batch.logs().next()?;
+        if oldest.offset > 0 && self.attempt.is_some_and(|it| it < oldest.attempt) {
+            return Some((oldest, None));
+        }
+        let mut wanted = batch
+            .logs()
+            .filter(|log| self.attempt.is_none_or(|it| it == log.attempt));
+        wanted.find_map(|log| {
+            let start = if self.attempt.is_some() {
+                0
+            } else {
+                log.offset
+            };
+            let has_byte = batch.runs_attempt(log.attempt) || self.at < start + log.length;
+            has_byte.then(|| (log, self.at.checked_sub(start)))
+        })
     }
 }
 

@@ -1,22 +1,26 @@
 //! Ends batches whose drivers have disappeared without a final report.
 
 use libra_actors::ports::RegistryPort as _;
-use libra_proto::registry::{EndBatch, command};
+use libra_proto::registry::{BatchRecord, EndBatch, command};
 use libra_proto::types::{BatchId, ErrorClass};
 
 use crate::BackgroundService;
 
 impl BackgroundService {
-    /// Ends a batch whose admitted driver is gone for good. Nobody can know how far its program has come. The batch keeps
-    /// the output that its driver has sent. Does nothing if the batch has ended.
-    pub async fn end_lost_batch(&self, id: BatchId, reason: &str) {
-        let Some(batch) = self.view(|registry| registry.batch(id).cloned()) else {
-            return;
+    /// Ends an attempt whose admitted driver is gone for good. Nobody can know how far its program has come. The batch
+    /// keeps the output that its driver has sent.
+    ///
+    /// If `is_proof` is true, `reason` proves that the program has ended. That frees its locks, also after the end of
+    /// the batch, and allows a restart.
+    pub async fn end_lost_batch(&self, batch: &BatchRecord, reason: &str, is_proof: bool) {
+        let id = BatchId(batch.batch);
+        let (log_length, log_nodes) = self.batches.stored_log(batch).await;
+        let advice = if batch.may_restart() {
+            ""
+        } else {
+            ". Look at what the program has written before you run it again"
         };
-        let (log_length, log_nodes) = self.batches.stored_log(&batch).await;
-        let message = format!(
-            "the driver of the batch is lost: {reason}. Look at what the program has written before you run it again"
-        );
+        let message = format!("the driver of the batch is lost: {reason}{advice}");
         let driver = batch.driver.clone().unwrap_or_default();
         let end = command::Kind::EndBatch(EndBatch {
             batch: id.0,
@@ -24,6 +28,7 @@ impl BackgroundService {
             error: Some(ErrorClass::OutcomeUnknown.error(message)),
             log_length,
             log_nodes,
+            proof_of_death: if is_proof { reason } else { "" }.to_owned(),
             ..EndBatch::default()
         });
         let ended = self.core.registry.propose(end).await;

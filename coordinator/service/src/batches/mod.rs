@@ -1,7 +1,8 @@
-//! Batches: programs that run once, as with `spark-submit`.
+//! Batches: programs that run as with `spark-submit`.
 //!
 //! - `submit`: accepts batches. `lists`: finds them, in the registry and in the history.
 //! - `drivers`: answers the drivers, which run the programs. `lost`: ends batches whose drivers are gone.
+//! - `restarts`: checks a batch again before its next attempt.
 //! - `logs`: the output of the programs. `files`: what users upload.
 //!
 //! The controller of batches launches the drivers. The controller runs on the leader, and its code is in another crate.
@@ -12,6 +13,7 @@ mod files;
 mod lists;
 mod logs;
 mod lost;
+mod restarts;
 mod submit;
 
 use std::sync::Arc;

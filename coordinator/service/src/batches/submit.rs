@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use libra_api::{Allowed, Batch, FieldError, SubmitBatchRequest};
+use libra_api::{Allowed, Batch, FieldError, Restart, SubmitBatchRequest};
 use libra_config::{Launch, Spark};
 use libra_proto::registry::{
     BatchProgram, BatchRecord, RejectionCode, SubmitBatch, applied, command,
@@ -68,6 +68,7 @@ impl BatchService {
             idempotency_key: caller.idempotency_key(submission.idempotency_key),
             idempotency_body_hash: submission.body_hash,
             credential: caller.credential(),
+            restart_policy: self.restart_policy(caller, &request).map(Box::new),
         };
         let proposing = self
             .core
@@ -172,6 +173,10 @@ fn validate(
         let allowed = format!("a number of seconds above 0, at most {MAX_TIMEOUT_SECONDS}");
         let value = seconds.to_string();
         errors.push(FieldError::new("timeoutSeconds", value, allowed));
+    }
+    if let (Restart::Never, Some(max)) = (request.restart, request.max_restarts) {
+        let allowed = "a limit only if `restart` is `on-failure`";
+        errors.push(FieldError::new("maxRestarts", max.to_string(), allowed));
     }
     let bytes = program_of(request).encoded_len();
     if bytes > MAX_PROGRAM_BYTES {

@@ -1,4 +1,4 @@
-//! The files on this node's disk: `logs/<two hex digits>/batch-<number>.log` and `contents/<SHA-256>`. All functions
+//! The files on this node's disk: `logs/<two hex digits>/batch-<number>.<attempt>.log` and `contents/<SHA-256>`. All functions
 //! block.
 //!
 //! **Invariant:** files with other names are never listed and never removed, except for incomplete ones.
@@ -31,17 +31,23 @@ const HEX_DIGITS: usize = 64;
 
 pub(super) fn path(dir: &Path, key: &BatchFileKey) -> PathBuf {
     match key {
-        BatchFileKey::Log(batch) => {
+        BatchFileKey::Log(batch, attempt) => {
             let folder = format!("{:02x}", batch.0 % FOLDERS);
-            dir.join(LOGS).join(folder).join(format!("{batch}.log"))
+            dir.join(LOGS)
+                .join(folder)
+                .join(format!("{batch}.{attempt}.log"))
         }
         BatchFileKey::Content(sha256) => dir.join(CONTENTS).join(hex(sha256)),
     }
 }
 
 fn key_of(name: &str) -> Option<BatchFileKey> {
-    if let Some(batch) = name.strip_suffix(".log") {
-        return batch.parse::<BatchId>().ok().map(BatchFileKey::Log);
+    if let Some(log) = name.strip_suffix(".log") {
+        let (batch, attempt) = log.split_once('.')?;
+        return Some(BatchFileKey::Log(
+            batch.parse::<BatchId>().ok()?,
+            attempt.parse().ok()?,
+        ));
     }
     let digits = Some(name).filter(|it| it.len() == HEX_DIGITS && it.is_ascii())?;
     let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).ok();

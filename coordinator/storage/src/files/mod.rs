@@ -34,8 +34,8 @@ pub const MAX_READ_BYTES: u64 = 1 << 20;
 /// A file of a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum BatchFileKey {
-    /// The output of a batch.
-    Log(BatchId),
+    /// The output of a batch in one attempt.
+    Log(BatchId, u32),
     /// The content of an uploaded file, by its SHA-256.
     Content(Vec<u8>),
 }
@@ -43,7 +43,7 @@ pub enum BatchFileKey {
 impl fmt::Display for BatchFileKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Log(batch) => write!(f, "the log of {batch}"),
+            Self::Log(batch, attempt) => write!(f, "the log of {batch} (attempt {attempt})"),
             Self::Content(sha256) => write!(f, "the content {}", hex(sha256)),
         }
     }
@@ -51,17 +51,21 @@ impl fmt::Display for BatchFileKey {
 
 impl BatchFileKey {
     fn to_message(&self) -> BatchFileId {
-        let kind = match self {
-            Self::Log(batch) => Kind::Batch(batch.0),
-            Self::Content(sha256) => Kind::Sha256(sha256.clone().into()),
+        let (kind, attempt) = match self {
+            Self::Log(batch, attempt) => (Kind::Batch(batch.0), *attempt),
+            Self::Content(sha256) => (Kind::Sha256(sha256.clone().into()), 0),
         };
-        BatchFileId { kind: Some(kind) }
+        BatchFileId {
+            kind: Some(kind),
+            attempt,
+        }
     }
 
     /// The key in a message of another node; `None` if the message names no file.
     pub(crate) fn of_message(message: Option<BatchFileId>) -> Option<Self> {
-        match message?.kind? {
-            Kind::Batch(batch) => Some(Self::Log(BatchId(batch))),
+        let message = message?;
+        match message.kind? {
+            Kind::Batch(batch) => Some(Self::Log(BatchId(batch), message.attempt)),
             Kind::Sha256(sha256) => Some(Self::Content(sha256.to_vec())),
         }
     }
@@ -112,7 +116,7 @@ impl ResultStore {
 }
 
 impl BatchFiles {
-    /// Appends bytes to a log. `offset` is their position in the whole output. Bytes that the log already has are
+    /// Appends bytes to a log. `offset` is their position in the attempt's output. Bytes that the log already has are
     /// skipped. Returns the new length, which is durable.
     ///
     /// # Errors
@@ -120,10 +124,11 @@ impl BatchFiles {
     pub async fn append(
         &self,
         batch: BatchId,
+        attempt: u32,
         offset: u64,
         data: Bytes,
     ) -> Result<u64, BatchFileError> {
-        let path = disk::path(&self.dir, &BatchFileKey::Log(batch));
+        let path = disk::path(&self.dir, &BatchFileKey::Log(batch, attempt));
         self.store
             .writes()
             .run(move || disk::append(&path, offset, &data))

@@ -184,11 +184,11 @@ impl BatchFiles {
         holder: NodeId,
     ) -> Result<(), BatchFileError> {
         match key {
-            BatchFileKey::Log(batch) => {
+            BatchFileKey::Log(batch, attempt) => {
                 let mut at = self.length_here(key).await?.unwrap_or_default();
                 while at < length {
                     let data = self.read_from(holder, key, at).await?;
-                    at = self.append(*batch, at, data).await?;
+                    at = self.append(*batch, *attempt, at, data).await?;
                 }
                 Ok(())
             }

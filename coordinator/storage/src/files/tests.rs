@@ -20,14 +20,14 @@ async fn a_log_takes_each_byte_once_and_refuses_gaps() {
     let files = testing::store(folder.path(), LIMITS).await.batch_files();
     let append = async |offset, text: &'static str| {
         let data = Bytes::from_static(text.as_bytes());
-        files.append(BATCH, offset, data).await
+        files.append(BATCH, 1, offset, data).await
     };
     assert_eq!(append(0, "line 1\n").await.unwrap(), 7);
     assert_eq!(append(0, "line 1\n").await.unwrap(), 7, "repeated");
     assert_eq!(append(3, "e 1\nline 2\n").await.unwrap(), 14, "overlaps");
     let gap = append(20, "line 4\n").await.unwrap_err();
     assert!(matches!(gap, BatchFileError::Gap { length: 14 }), "{gap}");
-    let key = BatchFileKey::Log(BATCH);
+    let key = BatchFileKey::Log(BATCH, 1);
     assert_eq!(read_all(&files, &key).await, b"line 1\nline 2\n");
     let (rest, length) = files.read_here(&key, 7, 4).await.unwrap();
     assert_eq!((rest.as_ref(), length), (b"line".as_slice(), 14));

@@ -55,6 +55,7 @@ impl Step<'_> {
             idempotency_key: command.idempotency_key.clone(),
             idempotency_body_hash: command.idempotency_body_hash.clone(),
             credential: command.credential,
+            restart_policy: command.restart_policy.clone(),
             ..BatchRecord::default()
         };
         self.registry.records.last_batch = number;
@@ -141,14 +142,8 @@ impl Step<'_> {
         })
     }
 
-    /// Refuses the batch if there is no room in its pool's queue, or for its program.
-    fn check_batch_queue(
-        &self,
-        command: &SubmitBatch,
-        program: &BatchProgram,
-    ) -> Result<(), Rejection> {
+    pub(super) fn check_room_in_queue(&self, pool: &str, user: &str) -> Result<(), Rejection> {
         let settings = self.registry.records.settings.unwrap_or_default();
-        let (pool, user) = (command.pool.as_str(), command.user.as_str());
         let queue = Need {
             code: RejectionCode::QueueFull,
             subject: pool,
@@ -157,7 +152,18 @@ impl Step<'_> {
             taken: self.registry.queued_batches(pool, None),
             amount: 1,
         };
-        self.check_limit(&queue, || self.registry.queued_batches(pool, Some(user)))?;
+        self.check_limit(&queue, || self.registry.queued_batches(pool, Some(user)))
+    }
+
+    /// Refuses the batch if there is no room in its pool's queue, or for its program.
+    fn check_batch_queue(
+        &self,
+        command: &SubmitBatch,
+        program: &BatchProgram,
+    ) -> Result<(), Rejection> {
+        let settings = self.registry.records.settings.unwrap_or_default();
+        let (pool, user) = (command.pool.as_str(), command.user.as_str());
+        self.check_room_in_queue(pool, user)?;
         let programs = Need {
             code: RejectionCode::QueuedBytes,
             subject: pool,

@@ -1,7 +1,7 @@
 //! Batches: accepted, launched, admitted, ended.
 //!
 //! **Invariant I14:** a batch has at most one driver, the first one that asks. Only this driver runs the program. So no
-//! launch, however often it is repeated, can run the program twice.
+//! launch, however often it is repeated, can run the program twice. `batch_restarts` has the only exception.
 
 use libra_proto::events::{BatchEnded, event};
 use libra_proto::registry::{
@@ -25,7 +25,7 @@ impl Step<'_> {
         let attempt = batch.launch.as_ref().map_or(0, |launch| launch.attempt);
         let is_next = attempt.checked_add(1) == Some(launch.attempt);
         match batch.state() {
-            BatchState::Queued if is_next => {
+            BatchState::Queued if is_next && batch.restart_at_ms().is_none() => {
                 let limit = self.registry.max_launched_batches();
                 let is_full = self.registry.launched_batches() >= limit;
                 if is_full || self.registry.must_leave_driver(&batch.user) {
@@ -41,6 +41,21 @@ impl Step<'_> {
             BatchState::Running if is_late_submission(batch, &launch) => {
                 self.registry.update_batch(id, |batch| {
                     batch.launch.get_or_insert_default().submission = launch.submission;
+                });
+                self.batch_changed(id);
+                return Ok(done(true));
+            }
+            // A batch whose driver is lost waits for the proof that lets it restart.
+            BatchState::Running if batch.may_restart() && is_same_launch(batch, &launch) => {
+                if batch
+                    .launch
+                    .as_ref()
+                    .is_some_and(|it| it.waits_for == launch.waits_for)
+                {
+                    return Ok(done(false));
+                }
+                self.registry.update_batch(id, |batch| {
+                    batch.launch.get_or_insert_default().waits_for = launch.waits_for;
                 });
                 self.batch_changed(id);
                 return Ok(done(true));
@@ -87,13 +102,21 @@ impl Step<'_> {
         let now = self.now;
         self.registry.update_batch(id, |batch| {
             batch.set_state(BatchState::Running);
-            batch.started_at_ms = now;
+            if batch.attempts == 0 {
+                batch.started_at_ms = now;
+            }
+            batch.attempts = batch.attempts.saturating_add(1);
+            batch.admitted_at_ms = now;
+            batch.proof_of_death.clear();
+            batch.launch.get_or_insert_default().waits_for.clear();
             batch.driver = Some(BatchDriver {
                 process_id: command.process_id.clone(),
                 ..BatchDriver::default()
             });
             batch.log = Some(BatchLog {
                 holders,
+                attempt: batch.attempts,
+                offset: batch.earlier_logs.last().map_or(0, BatchLog::end),
                 ..BatchLog::default()
             });
         });
@@ -133,30 +156,56 @@ impl Step<'_> {
         if admitted != command.process_id {
             return Err(reject(RejectionCode::DriverRefused, id.to_string()));
         }
+        let has_proof = !admitted.is_empty() && !command.proof_of_death.is_empty();
         if batch.state().has_ended() {
-            return Ok(done(false));
+            let is_new = has_proof && batch.proof_of_death.is_empty();
+            if is_new {
+                self.registry.update_batch(id, |batch| {
+                    batch.proof_of_death.clone_from(&command.proof_of_death)
+                });
+                self.batch_changed(id);
+            }
+            return Ok(done(is_new));
         }
         let attempt = batch.launch.as_ref().map_or(0, |launch| launch.attempt);
         let never_ran = admitted.is_empty();
-        if never_ran && (command.error.is_none() || attempt != command.attempt) {
+        let is_late = attempt != command.attempt
+            || batch
+                .restarts
+                .as_ref()
+                .is_some_and(|it| it.launches == attempt);
+        if never_ran && (command.error.is_none() || is_late) {
             return Err(reject(RejectionCode::IllegalTransition, id.to_string()));
         }
         let (state, error) = end_of(batch, command.error.as_ref());
+        let restarts = has_proof && batch.may_restart();
         let log = BatchLog {
             length: command.log_length,
             truncated: command.log_truncated,
             holders: self.registry.holders(&command.log_nodes),
+            ..batch.log.clone().unwrap_or_default()
         };
         self.registry.update_batch(id, |batch| {
+            if has_proof {
+                batch.proof_of_death.clone_from(&command.proof_of_death);
+            }
             batch.exit_code = command.exit_code;
             batch.usage = command.usage.or(batch.usage);
             batch.log = Some(log).filter(|log| !log.holders.is_empty());
         });
+        if restarts && let Some(error) = error {
+            return self.pause_batch(id, error);
+        }
         self.finish_batch(id, state, error);
         Ok(done(true))
     }
 
-    fn finish_batch(&mut self, id: BatchId, state: BatchState, error: Option<StatementError>) {
+    pub(super) fn finish_batch(
+        &mut self,
+        id: BatchId,
+        state: BatchState,
+        error: Option<StatementError>,
+    ) {
         let now = self.now;
         let is_allowed = self.batch(id).is_ok_and(|it| it.state().may_become(state));
         debug_assert!(is_allowed, "{id} cannot become {state:?}");

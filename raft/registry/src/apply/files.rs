@@ -82,12 +82,13 @@ impl Step<'_> {
         match &command.of {
             Some(Of::Batch(number)) => {
                 let id = BatchId(*number);
-                if !self.batch(id)?.state().has_ended() {
+                if self.batch(id)?.runs_attempt(command.attempt) {
                     return Err(reject(RejectionCode::IllegalTransition, id.to_string()));
                 }
                 let holders = self.registry.holders(&command.nodes);
                 self.registry.update_batch(id, |batch| {
-                    if let Some(log) = &mut batch.log {
+                    let mut logs = batch.earlier_logs.iter_mut().chain(&mut batch.log);
+                    if let Some(log) = logs.find(|it| it.attempt == command.attempt) {
                         log.holders = holders;
                     }
                 });

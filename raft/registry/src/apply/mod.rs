@@ -3,6 +3,7 @@
 //! **Invariant:** `apply` is deterministic, and every command gets an answer, even a malformed one: there is never a
 //! panic. A refused command and a repeated request change nothing but the clock and the applied index.
 
+mod batch_restarts;
 mod batch_submits;
 mod batches;
 mod clients;
@@ -240,6 +241,7 @@ impl Step<'_> {
             Kind::AdmitDriver(command) => self.admit_driver(command),
             Kind::UpdateBatch(command) => self.update_running_batch(command),
             Kind::EndBatch(command) => self.end_batch(command),
+            Kind::RestartBatch(command) => self.restart_batch(command),
             Kind::CancelBatch(command) => self.cancel_one_batch(command),
             Kind::PutFile(command) => self.put_file(command),
             Kind::PutCopies(command) => self.put_copies(command),

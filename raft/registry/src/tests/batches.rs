@@ -68,6 +68,7 @@ fn end(batch: u64, process: &str, error: Option<ErrorClass>) -> Kind {
         exit_code: Some(i32::from(error.is_some())),
         error: error.map(|class| class.error("x")),
         log_length: 7,
+        proof_of_death: "seen".to_owned(),
         log_nodes: vec![1],
         ..EndBatch::default()
     })
@@ -471,6 +472,129 @@ fn nobody_knows_how_a_restored_batch_went_on() {
     assert!(next > 1_000_000, "the old cluster may have used {next}");
 }
 
+fn restart(batch: u64, attempt: u32) -> Kind {
+    Kind::RestartBatch(RestartBatch {
+        batch,
+        attempt,
+        refusal: String::new(),
+    })
+}
+
+fn restarting(bench: &mut Bench, max_restarts: Option<u32>, timeout_ms: u64) -> u64 {
+    let policy = RestartPolicy {
+        max_restarts,
+        max_pause_ms: 5_000,
+        ..RestartPolicy::default()
+    };
+    let submit = SubmitBatch {
+        restart_policy: Some(policy.into()),
+        timeout_ms,
+        ..submit_file("/a.py")
+    };
+    let (batch, _) = accepted(bench, submit);
+    bench.done(launch(batch, 1, &[1]));
+    bench.done(admit(batch, "1", &[1]));
+    batch
+}
+
+fn fails_in(batch: u64, process: &str) -> Kind {
+    end(batch, process, Some(ErrorClass::ProgramFailed))
+}
+
+#[test]
+fn pauses_grow_until_a_long_run_and_an_earlier_attempt_has_no_say() {
+    let mut bench = bench();
+    let batch = restarting(&mut bench, Some(5), 0);
+    let (early, refused) = (
+        RejectionCode::IllegalTransition,
+        RejectionCode::DriverRefused,
+    );
+    let runs = [
+        (0, 1_000),
+        (0, 2_000),
+        (599_999, 4_000),
+        (0, 5_000),
+        (600_000, 1_000),
+    ];
+    for (number, (run_ms, pause_ms)) in (1_u8..).zip(runs) {
+        let (attempt, old) = (u32::from(number), number.to_string());
+        bench.now += run_ms;
+        bench.done(fails_in(batch, &old));
+        assert_eq!(bench.registry.live_batches().count(), 0);
+        bench.rejects(fails_in(batch, ""), early);
+        bench.now += pause_ms - 1;
+        bench.rejects(restart(batch, attempt), early);
+        bench.now += 1;
+        bench.rejects(launch(batch, attempt + 1, &[number + 1]), early);
+        bench.done(restart(batch, attempt));
+        bench.done(launch(batch, attempt + 1, &[number + 1]));
+        bench.rejects(admit(batch, &old, &[number]), refused);
+        bench.done(admit(batch, &(number + 1).to_string(), &[number + 1]));
+        bench.rejects(end(batch, &old, None), refused);
+    }
+    bench.done(fails_in(batch, "6"));
+    assert_eq!(state(&bench, batch).0, BatchState::Failed);
+    let ends: Vec<_> = record(&bench, batch).logs().map(BatchLog::end).collect();
+    assert_eq!(ends, [7, 14, 21, 28, 35, 42]);
+}
+
+#[test]
+fn a_cancel_or_a_time_limit_ends_the_restarts() {
+    for (pauses, is_cancel) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut bench = bench();
+        let batch = restarting(&mut bench, None, 10);
+        bench.now += 10;
+        let (stop, expected) = if is_cancel {
+            (cancel_batch(batch), (BatchState::Cancelled, ""))
+        } else {
+            let time_out = TimeOut {
+                batches: vec![batch],
+                ..TimeOut::default()
+            };
+            (
+                Kind::TimeOut(time_out),
+                (BatchState::Failed, "LIBRA_TIMEOUT"),
+            )
+        };
+        let mut steps = [stop, fails_in(batch, "1")];
+        steps.rotate_left(usize::from(pauses));
+        for step in steps {
+            bench.done(step);
+        }
+        assert_eq!(state(&bench, batch), expected);
+    }
+}
+
+#[test]
+fn without_proof_of_death_a_batch_keeps_its_locks_and_does_not_restart() {
+    let mut bench = bench();
+    let batch = restarting(&mut bench, None, 0);
+    let owner = LockOwner {
+        process: "batch-1/1/p".to_owned(),
+        server: "batch-1".to_owned(),
+        sequence: 1,
+        locks: vec![super::locks::lock("t", true)],
+        ..LockOwner::default()
+    };
+    bench.done(Kind::SyncLocks(SyncLocks {
+        owner: Some(owner.clone()),
+    }));
+    bench.done(Kind::EndBatch(EndBatch {
+        batch,
+        process_id: "1".to_owned(),
+        error: Some(ErrorClass::OutcomeUnknown.error("silent")),
+        ..EndBatch::default()
+    }));
+    assert!(!bench.registry.is_gone(&owner));
+    assert_eq!(bench.registry.retirable_batches(u64::MAX, 1), []);
+    bench.done(fails_in(batch, "1"));
+    assert!(bench.registry.is_gone(&owner));
+    assert_eq!(
+        state(&bench, batch),
+        (BatchState::Failed, "LIBRA_OUTCOME_UNKNOWN")
+    );
+}
+
 /// A random command about one of a few batches.
 pub(super) fn random(step: &Move) -> Kind {
     let (batch, process) = (
@@ -481,6 +605,7 @@ pub(super) fn random(step: &Move) -> Kind {
     match step.what {
         68 => Kind::SubmitBatch(SubmitBatch {
             timeout_ms: u64::from(step.pick) * 20,
+            restart_policy: (step.luck % 2 == 1).then(Box::default),
             idempotency_key: if step.luck < 4 {
                 format!("p\n{batch}")
             } else {
@@ -488,6 +613,7 @@ pub(super) fn random(step: &Move) -> Kind {
             },
             ..submit_file(["/a.py", "libra:f"][usize::from(step.who % 2)])
         }),
+        69 if step.luck == 7 => restart(batch, 1),
         69 => launch(batch, attempt, &SECRET),
         70 => admit(batch, process, &SECRET),
         71 => {

@@ -115,7 +115,7 @@ fn check_statements(before: &Records, after: &Records) {
     }
 }
 
-/// I14: a batch has at most one driver, and only moves forward.
+/// I14: a batch has at most one driver, and only moves forward. A restart needs a request and a proof.
 fn check_batches(before: &Records, after: &Records) {
     for (id, old) in &before.batches {
         let Some(new) = after.batches.get(id) else {
@@ -126,7 +126,11 @@ fn check_batches(before: &Records, after: &Records) {
         assert!(legal, "{id}: {:?} -> {:?}", old.state(), new.state());
         let driver = old.driver.as_ref().map(|driver| &driver.process_id);
         let next = new.driver.as_ref().map(|driver| &driver.process_id);
-        assert!(driver.is_none() || driver == next, "{id} has two drivers");
+        let restarts = old.may_restart() && next.is_none() && !new.proof_of_death.is_empty();
+        assert!(
+            driver.is_none() || driver == next || restarts,
+            "{id} has two drivers"
+        );
         let has_driver = new.driver.is_some() || new.state() != BatchState::Succeeded;
         assert!(has_driver, "{id} has succeeded without a driver");
     }

@@ -24,3 +24,8 @@ async fn long_real_failed_commits_on_s3a_report_what_they_wrote() -> Result<()> 
 async fn long_real_a_server_is_replaced_during_long_writes_to_delta() -> Result<()> {
     passes("server-groups --lake --steps long-writes,end", seed()).await
 }
+
+#[tokio::test]
+async fn long_real_a_stream_into_delta_has_each_row_once_after_restarts() -> Result<()> {
+    passes("restarts", seed()).await
+}

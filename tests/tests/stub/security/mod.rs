@@ -4,6 +4,7 @@ mod ldap;
 mod lost_quorum;
 mod ports;
 mod proxies;
+mod restarts;
 mod thrift;
 mod users;
 

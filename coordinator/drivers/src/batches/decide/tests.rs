@@ -35,6 +35,8 @@ fn case(state: BatchState, facts: &str) -> (BatchRecord, Observed) {
             "ended" => observed.driver = Some(DriverState::Ended("why".to_owned())),
             "unseen" => observed.driver = Some(DriverState::OutOfSight),
             "gone" => observed.driver = Some(DriverState::Gone("why".to_owned())),
+            "restarts" => batch.restart_policy = Some(Box::default()),
+            "launched" => batch.restarts.get_or_insert_default().launches = value.parse().unwrap(),
             "cancelled" => batch.cancel_requested_at_ms = 1,
             "overdue" => batch.timed_out_at_ms = 1,
             unknown => panic!("{unknown}"),
@@ -72,6 +74,7 @@ fn a_batch_is_launched_until_a_driver_is_admitted() {
         ("it starts", "id runs=300 age=9999", None),
         ("it was killed before its admission", "id ended", Some(Act::Launch)),
         ("its machine went away before its admission", "id gone", Some(Act::Launch)),
+        ("earlier attempts do not count", "id gone attempt=10 launched=9", Some(Act::Launch)),
         ("no driver can start", "id gone attempt=10", fail("no driver could start: why")),
     ]);
     let (batch, observed) = case(BatchState::Starting, "id runs=301");
@@ -96,6 +99,9 @@ fn a_batch_is_only_lost_if_its_driver_is_known_to_be_gone() {
         ("an old answer does not count", "id silent=9999 gone", None),
         ("the answer is new", "id asked silent=46 gone", lose("why")),
         ("there was no answer", "id asked silent=601", lose("it has not reported for 601 s")),
+        ("a restart needs proof", "restarts silent=9999 gone", Some(Act::RecordWait(WAITS_FOR_PROOF.into()))),
+        ("its driver is back", "restarts waits", Some(Act::RecordWait("".into()))),
+        ("a cancel ends that wait", "restarts cancelled silent=9999 gone", lose("why")),
         ("it stops by itself", "cancelled", None),
         ("it does not hear that it must stop", "cancelled silent=61 runs", Some(Act::Kill)),
         ("the same after a timeout", "overdue silent=61 runs", Some(Act::Kill)),
@@ -130,6 +136,9 @@ fn only_drivers_of_ended_batches_of_this_cluster_are_leftovers() {
         Some(&case(BatchState::Running, "").0)
     ));
     assert!(!is_leftover(&driver, None));
+    let (mut restarted, _) = case(BatchState::Running, "");
+    restarted.restarts.get_or_insert_default().count = 1;
+    assert!(is_leftover(&driver, Some(&restarted)));
     let of_other_cluster = BatchRecord {
         submitted_at_ms: 1,
         ..ended

@@ -1,7 +1,7 @@
-//! `/batches`: programs that run once, and the page of one batch with its output.
+//! `/batches`: programs that users have submitted, and the page of one batch with its output.
 
 use axum::response::Response;
-use libra_api::{Batch, BatchState};
+use libra_api::{Batch, BatchState, Restart};
 use libra_proto::registry::Usage;
 use libra_proto::types::BatchId;
 use libra_service::Role;
@@ -69,7 +69,7 @@ fn row(batch: &Batch) -> Markup {
     html! {
         tr id=(batch.batch_id) {
             td.short { a href={ "/batches/" (batch.batch_id) } { (batch.batch_id) } " " small { (time(batch.submitted_at.millis())) } }
-            td { (state(batch.state.label())) }
+            td { (state(batch.state.label())) @if batch.attempts > 1 { " " small { "attempt " (batch.attempts) } } }
             td { (batch.user) }
             td.short data-label="Pool" { (batch.pool) }
             td.number title={ "waited " (duration(waited_ms)) ", ran " (duration(ran_ms)) } {
@@ -132,6 +132,10 @@ pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Respo
         @if let Some(error) = &batch.error {
             section.failure { h2 { (error.error_class) } pre { (error.message) } }
         }
+        @if let Some(at) = batch.restart_at { p.waiting { "Restarts in " (duration(at.millis().saturating_sub(now_ms()))) } }
+        @if let Some(cause) = &batch.restart_cause {
+            section.failure { h2 { "Cause of the last restart" } pre { (cause.message) } }
+        }
         (about(&batch, visit.role() != Role::User))
         section.source {
             h2 { "Output" }
@@ -183,6 +187,14 @@ fn about(batch: &Batch, sees_address: bool) -> Markup {
     known.push(("Waited", text(&duration(waited_ms))));
     if batch.started_at.is_some() {
         known.push(("Ran", text(&duration(ran_ms))));
+    }
+    if batch.restart == Restart::OnFailure {
+        let limit = batch
+            .max_restarts
+            .map(|max| format!(", at most {max}"))
+            .unwrap_or_default();
+        known.push(("Restarts", text(&format!("on failure{limit}"))));
+        known.push(("Attempts", html! { (batch.attempts) }));
     }
     if let Some(code) = batch.exit_code {
         known.push(("Exit code", html! { (code) }));

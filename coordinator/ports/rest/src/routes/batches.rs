@@ -137,6 +137,8 @@ pub(crate) async fn get(
     params(
         ("from" = Option<u64>, Query, minimum = 0,
             description = "The first byte to read; 0 by default"),
+        ("attempt" = Option<u32>, Query, minimum = 1,
+            description = "Only the output of this attempt; all attempts by default"),
         ("follow" = Option<bool>, Query,
             description = "Go on until the batch has ended, as `tail -f` does"),
     ),
@@ -154,7 +156,8 @@ pub(crate) async fn log(
     AnyHead(head): AnyHead,
 ) -> Result<Response, Problem> {
     let format = negotiate(head.headers(), &[TEXT, JSON_LINES])?;
-    let mut query = head.query(&["from", "follow"]);
+    let mut query = head.query(&["from", "attempt", "follow"]);
+    let attempt = query.parsed("attempt", "a whole number from 1");
     let from = query.number("from", &(0..=u64::MAX), 0);
     let follows = query.flag("follow");
     query.finish()?;
@@ -163,7 +166,7 @@ pub(crate) async fn log(
     let log = api
         .services()
         .batches
-        .batch_log(&caller, id, from, follows)
+        .batch_log(&caller, id, attempt, from, follows)
         .await?;
     let log = log.inspect_err(move |error| {
         let _held = &open;

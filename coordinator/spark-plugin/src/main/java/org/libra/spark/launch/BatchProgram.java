@@ -208,8 +208,11 @@ public final class BatchProgram {
    */
   public int waitFor() {
     int exitCode = awaitExitCode();
-    // Python processes can outlive the program's JVM, so they are ended here.
-    terminate();
+    // Python processes can outlive the program's JVM, so they are ended here. Even SIGKILL takes
+    // time, and Libra takes the driver's last report as proof that no process is left.
+    while (!processes().isEmpty()) {
+      terminate();
+    }
     return exitCode;
   }
 

@@ -1,0 +1,93 @@
+//! What follows the death of a program: its proof, which frees the program's locks, and the restart.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use libra_actors::LeaderRounds;
+use libra_actors::ports::RegistryPort as _;
+use libra_launch::{DriverState, runs_on_coordinator};
+use libra_proto::registry::BatchRecord;
+use libra_proto::types::BatchId;
+use libra_raft::registry::Registry;
+use tokio::time::{Instant, sleep};
+
+use super::decide::LAST_REPORT_TIMEOUT;
+use crate::launches::Launches;
+
+const PROOF_INTERVAL: Duration = Duration::from_secs(2);
+const RESTART_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Records the death of programs whose drivers cannot report it. Runs on each node, because a driver on a coordinator's
+/// machine is only seen from there. Never returns.
+pub(super) async fn prove_deaths(launches: &Launches) {
+    let Launches {
+        service,
+        registry,
+        launcher,
+        ..
+    } = launches;
+    let mut leads_since = None;
+    loop {
+        sleep(PROOF_INTERVAL).await;
+        let leads = registry.leadership().borrow().is_some();
+        leads_since = leads.then(|| leads_since.unwrap_or_else(Instant::now));
+        for batch in registry.view(without_proof) {
+            let (id, submission) = (
+                BatchId(batch.batch),
+                batch.launch.clone().unwrap_or_default().submission,
+            );
+            let name = id.to_string();
+            let is_suspect = if runs_on_coordinator(&submission) {
+                launcher.state(&name, &submission).await != Some(DriverState::Running)
+            } else {
+                // Drivers report to the leader. A last report has the exit code, so it is worth the wait.
+                let silent_since = service.last_batch_report(id).max(leads_since);
+                leads
+                    && !submission.is_empty()
+                    && silent_since.is_some_and(|it| it.elapsed() > LAST_REPORT_TIMEOUT)
+            };
+            if is_suspect && let Some(proof) = launcher.proof_of_death(&name, &submission).await {
+                tracing::info!(
+                    batch = name,
+                    proof,
+                    "the program of a batch has certainly ended"
+                );
+                service.end_lost_batch(&batch, &proof, true).await;
+            }
+        }
+    }
+}
+
+/// The running batches, and the ended ones whose programs may still run and have locks.
+fn without_proof(registry: &Registry) -> Vec<Arc<BatchRecord>> {
+    let owners = registry
+        .lock_owners()
+        .filter_map(|it| registry.batch(it.server.parse().ok()?));
+    let all = registry
+        .unfinished_batches()
+        .chain(owners.filter(|it| it.state().has_ended()));
+    all.filter(|it| it.driver.is_some() && it.proof_of_death.is_empty())
+        .cloned()
+        .collect()
+}
+
+/// Ends the pauses before restarts, while this node is the leader. Never returns.
+pub(super) async fn end_pauses(launches: &Launches) {
+    let mut rounds = LeaderRounds::new(launches.registry.leadership(), RESTART_INTERVAL);
+    loop {
+        rounds.next().await;
+        let now_ms = launches.service.now_ms();
+        let due: Vec<_> = launches.registry.view(|registry| {
+            let all = registry.unfinished_batches();
+            all.filter(|it| it.restart_at_ms().is_some_and(|at| at <= now_ms))
+                .cloned()
+                .collect()
+        });
+        for batch in due {
+            if let Err(error) = launches.service.restart_batch(&batch).await {
+                tracing::warn!(batch = %BatchId(batch.batch), %error, "a batch cannot restart yet");
+                sleep(RESTART_INTERVAL).await;
+            }
+        }
+    }
+}

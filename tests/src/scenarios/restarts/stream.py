@@ -1,0 +1,37 @@
+"""Streams the files of `input` into a Delta table, until the file `stop` exists. Then counts each row."""
+
+import json
+import os
+import sys
+from collections import Counter
+from pathlib import Path
+
+from pyspark.sql import SparkSession
+
+folder = Path(sys.argv[1])
+starts = folder / "starts"
+
+
+def is_alive(pid):
+    try:
+        return str(folder).encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
+    except OSError:
+        return False
+
+
+if any(is_alive(pid) for line in starts.read_text().splitlines() for pid in line.split()[1:]):
+    (folder / "overlap").touch()
+with starts.open("a") as file:
+    # Libra's driver leads the process group. The parent is Spark's driver.
+    file.write(f"{os.getpgrp()} {os.getppid()} {os.getpid()}\n")
+print("the program begins", flush=True)
+
+spark = SparkSession.builder.getOrCreate()
+rows = spark.readStream.text(str(folder / "input"))
+query = rows.writeStream.start(str(folder / "table"), "delta", checkpointLocation=str(folder / "checkpoint"))
+while not (folder / "stop").exists():
+    query.awaitTermination(1)
+query.processAllAvailable()
+query.stop()
+table = spark.read.load(str(folder / "table"), "delta")
+(folder / "counts").write_text(json.dumps(Counter(row.value for row in table.collect())))
