@@ -1,7 +1,8 @@
 //! Launches, watches and ends the drivers of Spark servers and of batches.
 //!
 //! `launches` has the steps that are the same for all drivers. [`servers`] and [`batches`] decide when to take them: a
-//! lost server is replaced, but a batch runs at most once. [`libra_launch`] talks to the cluster manager, and drivers
+//! lost server is replaced, but a batch runs at most once, unless it asks for restarts.
+//! [`libra_launch`] talks to the cluster manager, and drivers
 //! report to [`libra_service`].
 //!
 //! **Invariant:** this crate uses no file, process or socket of its own, so that it can run in a simulation.

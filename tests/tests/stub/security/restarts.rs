@@ -61,10 +61,10 @@ impl Driver {
     /// Ends after one task, which has printed `text` and read a table of that name.
     async fn end(&self, text: &'static str, exit_code: i32) -> Result<Value> {
         self.print(text).await?;
-        let usage = libra_api::Usage {
+        let usage = libra_api::Usage::from(libra_proto::registry::Usage {
             tasks: 1,
             ..Default::default()
-        };
+        });
         self.report(json!({
             "phase": "ended", "exitCode": exit_code, "logLength": text.len(), "logCopies": [1], "usage": usage, "reads": [text],
         }))
@@ -196,7 +196,7 @@ async fn a_restart_keeps_logs_and_files_but_no_secret_lock_or_lost_right() -> Re
         ("batch-2", "$ groups remove etl ann", "not open to `ann`"),
         (
             "batch-3",
-            "$ rights revoke CODE --from ann\n$ settings set rights.mode enforce",
+            "$ rights revoke CODE --from ann\n$ settings set rights on",
             "CODE",
         ),
     ] {
