@@ -189,11 +189,7 @@ impl Registry {
         let Ok(batch) = owner.server.parse::<BatchId>() else {
             return self.server(&owner.server).is_none() && !self.is_needed(owner);
         };
-        match self.batch(batch) {
-            Some(batch) if !batch.state().has_ended() => false,
-            // Without an exit code only the driver is lost. The program may still run.
-            batch => owner.locks.is_empty() || batch.is_some_and(|it| it.exit_code.is_some()),
-        }
+        self.is_program_gone(batch, owner)
     }
 }
 
