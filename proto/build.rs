@@ -296,6 +296,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.Finish.reuse")
         .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
         // The plug-in sends these messages as JSON.
+        .message_attribute(".libra.registry.v1.StreamProgress", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.ReuseReport", FROM_PLUGIN)
         .message_attribute(".libra.registry.v1.Lock", FROM_PLUGIN)
         .field_attribute(".libra.registry.v1.Lock.job", "#[serde(skip)]")

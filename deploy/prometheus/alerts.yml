@@ -178,6 +178,26 @@ groups:
         annotations:
           summary: A Spark process has stopped answering during a commit
           description: Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.
+      - alert: LibraStreamStalled
+        expr: max by (job, pool, stream) (libra_stream_stalled_seconds) > 600
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The stream {{ $labels.stream }} in the pool {{ $labels.pool }} makes no progress"
+          description: It is more than 10 minutes overdue. The overview of the console names its statement or batch.
+      - alert: LibraStreamLags
+        expr: max by (job, pool, stream) (libra_stream_lag_seconds) > 900
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The stream {{ $labels.stream }} in the pool {{ $labels.pool }} is more than 15 minutes behind its input"
+          description: It may need more cores. The overview of the console names its statement or batch.
+      - alert: LibraStreamFailed
+        expr: max by (job, pool, stream) (libra_stream_recent_failures) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The stream {{ $labels.stream }} in the pool {{ $labels.pool }} has failed"
+          description: Nothing starts it again. Its statement or batch has the error.
       - alert: LibraMetastoreDown
         expr: max by (job) (libra_health_up{component="metastore"}) == 0
         for: 1m

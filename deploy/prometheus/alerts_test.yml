@@ -305,6 +305,45 @@ tests:
             exp_annotations:
               summary: 'A Spark process has stopped answering during a commit'
               description: 'Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.'
+  - name: LibraStreamStalled
+    interval: 15s
+    input_series:
+      - {series: 'libra_stream_stalled_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '700x80'}
+      - {series: 'libra_stream_stalled_seconds{job="libra",instance="b",pool="etl",stream="orders"}', values: '700x80'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: LibraStreamStalled
+        exp_alerts:
+          - exp_labels: {job: "libra", pool: "etl", stream: "orders", severity: "ticket"}
+            exp_annotations:
+              summary: 'The stream orders in the pool etl makes no progress'
+              description: 'It is more than 10 minutes overdue. The overview of the console names its statement or batch.'
+  - name: LibraStreamLags
+    interval: 15s
+    input_series:
+      - {series: 'libra_stream_lag_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '1000x80'}
+      - {series: 'libra_stream_lag_seconds{job="libra",instance="b",pool="etl",stream="orders"}', values: '1000x80'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: LibraStreamLags
+        exp_alerts:
+          - exp_labels: {job: "libra", pool: "etl", stream: "orders", severity: "ticket"}
+            exp_annotations:
+              summary: 'The stream orders in the pool etl is more than 15 minutes behind its input'
+              description: 'It may need more cores. The overview of the console names its statement or batch.'
+  - name: LibraStreamFailed
+    interval: 15s
+    input_series:
+      - {series: 'libra_stream_recent_failures{job="libra",instance="a",pool="etl",stream="orders"}', values: '1x80'}
+      - {series: 'libra_stream_recent_failures{job="libra",instance="b",pool="etl",stream="orders"}', values: '1x80'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: LibraStreamFailed
+        exp_alerts:
+          - exp_labels: {job: "libra", pool: "etl", stream: "orders", severity: "ticket"}
+            exp_annotations:
+              summary: 'The stream orders in the pool etl has failed'
+              description: 'Nothing starts it again. Its statement or batch has the error.'
   - name: LibraMetastoreDown
     interval: 15s
     input_series:
@@ -454,6 +493,9 @@ tests:
       - {series: 'libra_results_copies_repaired_total{job="libra",instance="a",outcome="failed"}', values: '0x480'}
       - {series: 'libra_table_locks{job="libra",instance="a",state="stuck"}', values: '0x400'}
       - {series: 'libra_table_locks{job="libra",instance="a",state="publishing"}', values: '2x400'}
+      - {series: 'libra_stream_stalled_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '30x400'}
+      - {series: 'libra_stream_lag_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '60x400'}
+      - {series: 'libra_stream_recent_failures{job="libra",instance="a",pool="etl",stream="orders"}', values: '0x400'}
       - {series: 'libra_health_up{job="libra",instance="a",component="metastore"}', values: '1x400'}
       - {series: 'libra_health_up{job="libra",instance="a",component="audit"}', values: '1x400'}
     alert_rule_test:
@@ -488,5 +530,8 @@ tests:
       - {eval_time: 100m, alertname: LibraResultsUnderReplicated, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraCopiesFail, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraLockStuck, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraStreamStalled, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraStreamLags, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraStreamFailed, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraMetastoreDown, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraAuditFails, exp_alerts: []}

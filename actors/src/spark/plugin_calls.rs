@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libra_proto::admin::PromiseState;
-use libra_proto::registry::{ReuseReport, StatementAccess};
+use libra_proto::registry::{ReuseReport, StatementAccess, StreamProgress};
 use libra_proto::types::{LockAnswer, LockReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -80,6 +80,8 @@ pub struct SparkOperation {
     /// Names of the tables and views that the operation has read and changed.
     pub reads: Vec<String>,
     pub writes: Vec<String>,
+    /// The streaming queries that the operation has started.
+    pub streams: Vec<StreamProgress>,
     /// Rights that the operation lacked.
     pub missing_rights: Vec<GrantMessage>,
 }

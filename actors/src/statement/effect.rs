@@ -222,8 +222,9 @@ fn has_failed_before_changes(
 /// Whether a DDL command has refused its input. Spark's commands check it before they change anything.
 fn is_refusal(error: &StatementError) -> bool {
     let class = error.error_class.as_str();
-    // Syntax or access, unsupported feature, invalid grant, number of columns, invalid value, schema not empty.
-    let states = ["42", "0A", "0L", "21", "22", "2B"];
+    // Syntax or access, unsupported feature, invalid grant, number of columns, invalid value, schema not empty,
+    // checkpoint in use.
+    let states = ["42", "0A", "0L", "21", "22", "2B", "55006"];
     // The old errors of the parser and the analyzer have no SQLSTATE. Hive's metastore errors are above 3000.
     let old_classes = ["_LEGACY_ERROR_TEMP_0", "_LEGACY_ERROR_TEMP_1"];
     // These are errors of the file system, such as `FAILED_RENAME_PATH`. The last one can end a TRUNCATE halfway.

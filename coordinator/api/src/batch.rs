@@ -9,7 +9,7 @@ use libra_proto::{admin, secrets};
 use serde::{Deserialize, Serialize};
 
 use crate::statement::{Error, between, non_empty};
-use crate::{Timestamp, Usage};
+use crate::{Stream, Timestamp, Usage};
 
 /// Request body that submits a batch.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, utoipa::ToSchema)]
@@ -226,6 +226,9 @@ pub struct Batch {
     /// The tables and views that the program has changed, created or dropped so far.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub writes: Vec<String>,
+    /// The streaming queries that the program has started, at most 100. Ended ones keep their last progress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub streams: Vec<Stream>,
 }
 
 /// The stored output of a batch.
@@ -321,6 +324,7 @@ impl Batch {
             usage: record.usage.unwrap_or_default().into(),
             reads: record.reads.clone(),
             writes: record.writes.clone(),
+            streams: record.streams.iter().map(Stream::from).collect(),
         }
     }
 

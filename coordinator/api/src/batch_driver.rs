@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use libra_proto::registry::StreamProgress;
 use serde::{Deserialize, Serialize};
 
 use crate::{DriverPhase, Usage};
@@ -33,6 +34,9 @@ pub struct BatchDriverReport {
     /// The tables and views that the program has changed so far.
     #[serde(default)]
     pub writes: Vec<String>,
+    /// The streaming queries that the program has started.
+    #[serde(default)]
+    pub streams: Vec<StreamProgress>,
     /// The protocol version of the driver's plug-in. Only [`DriverPhase::Starting`] needs it.
     #[serde(default)]
     pub protocol: u32,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::request::parameters_schema;
-use crate::{Rows, StatementResult, Timestamp, Usage};
+use crate::{Rows, StatementResult, Stream, Timestamp, Usage};
 
 /// A statement, with its state and its result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -104,12 +104,15 @@ pub struct Statement {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
     /// The tables and views that the statement has read. Known some seconds after the statement's end, if Spark has the
-    /// plug-in of Libra.
+    /// plug-in of Libra. A streaming query has them while it runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reads: Vec<String>,
     /// The tables and views that the statement has changed, created or dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub writes: Vec<String>,
+    /// The streaming queries that the statement has started, at most 100. Ended ones keep their last progress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub streams: Vec<Stream>,
     /// True if the statement got the result of an equal query, so that Spark did not run it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reused: Option<bool>,
@@ -286,6 +289,7 @@ impl Statement {
             usage: record.usage.map(Usage::from),
             reads: record.reads.clone(),
             writes: record.writes.clone(),
+            streams: record.streams.iter().map(Stream::from).collect(),
             reused: record.reused_from().map(|_| true),
             reused_from: None,
             not_reused: record.why_not_reused().map(str::to_owned),

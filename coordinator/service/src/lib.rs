@@ -78,6 +78,7 @@ pub use libra_actors::panic_exit::exit_on_panic;
 pub use libra_api::{Allowed, FieldChanges, FieldError};
 pub use libra_identity::jwt::Claims;
 pub use libra_proto::types::PoolName;
+pub use libra_raft::registry::ListedStream;
 pub use libra_storage::history::StatementFilter;
 pub use options::ProcessInfo;
 pub use options::ServiceOptions;

@@ -1,7 +1,9 @@
-//! Records what ended statements have consumed in Spark, while this node is the leader.
+//! Records what statements have consumed in Spark, while this node is the leader.
 //!
 //! Spark reports the last numbers of a statement after the statement's end, and cancelled tasks can even run on for
 //! minutes. So the numbers are recorded once they no longer change.
+//!
+//! A streaming query may never end. Its numbers, its tables and its progress are also recorded while it runs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +11,9 @@ use std::time::Duration;
 
 use libra_actors::LeaderRounds;
 use libra_actors::ports::{Proposed, RegistryPort as _};
-use libra_proto::registry::{RecordUsage, StatementRecord, StatementUsage, Usage, command};
+use libra_proto::registry::{
+    RecordUsage, StatementRecord, StatementUsage, StreamProgress, Usage, command,
+};
 use libra_proto::types::JobId;
 use libra_service::{BackgroundService, MeasuredUsage, RaftRegistry};
 
@@ -51,8 +55,11 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
             if let Some(operation) = operation {
                 usage.reads.clone_from(&operation.reads);
                 usage.writes.clone_from(&operation.writes);
+                usage.streams = StreamProgress::bounded(&operation.streams);
             }
         }
+        let running: Vec<_> = registry.view(|it| it.running_statements().cloned().collect());
+        statements.extend(running.iter().filter_map(|it| interim_usage(&service, it)));
         if statements.is_empty() {
             continue;
         }
@@ -66,6 +73,28 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
             failed => tracing::debug!(?failed, "the usage of statements is not recorded yet"),
         }
     }
+}
+
+/// What a running statement has consumed so far. `None` if it has no streaming query, or nothing has changed.
+fn interim_usage(
+    service: &BackgroundService,
+    statement: &StatementRecord,
+) -> Option<StatementUsage> {
+    let (server, id) = (&statement.server, &statement.operation_id);
+    let operation = service
+        .spark_operation(server, id)
+        .filter(|it| !it.streams.is_empty())?;
+    let usage =
+        Some(service.measured_usage(server, id)?.usage).filter(|it| *it != Usage::default());
+    let streams = StreamProgress::bounded(&operation.streams);
+    (usage != statement.usage || streams != statement.streams).then(|| StatementUsage {
+        job: statement.job,
+        usage,
+        reads: operation.reads.clone(),
+        writes: operation.writes.clone(),
+        streams,
+        is_interim: true,
+    })
 }
 
 /// The ended statements whose usage is not recorded yet.

@@ -112,12 +112,13 @@ fn collect_locks(scrape: &mut Scrape, service: &BackgroundService) {
         LockState::Waiting | LockState::Unspecified => "waiting",
         LockState::Held => "held",
         LockState::Publishing => "publishing",
+        LockState::Streaming => "streaming",
     });
-    for state in ["waiting", "held", "publishing", "stuck"] {
+    for state in ["waiting", "held", "publishing", "streaming", "stuck"] {
         scrape
             .gauge(
                 "libra_table_locks",
-                "Locks of tables in the whole cluster by state: waiting, held, publishing, stuck",
+                "Locks of tables in the whole cluster by state: waiting, held, publishing, streaming, stuck",
             )
             .label("state", state)
             .set(states.clone().filter(|it| *it == state).count() as u64);

@@ -3,7 +3,8 @@
 //! `deploy/METRICS.md` lists all metrics. A test compares that table with the metrics of a running node.
 //!
 //! **Invariant:** names contain the unit. The number of label values depends on the configuration (nodes, servers,
-//! calls), never on input of clients. Reading the metrics waits for nothing but the registry's lock.
+//! calls), never on input of clients. Only the names of streams come from users, and have a limit.
+//! Reading the metrics waits for nothing but the registry's lock.
 
 mod cluster;
 mod installation;
@@ -12,12 +13,14 @@ mod raft;
 mod scrape;
 mod server_groups;
 mod spark;
+mod streams;
 
 use std::sync::{Arc, OnceLock};
 
 use libra_actors::lease::Lease;
 use libra_raft::Handle;
 use libra_service::BackgroundService;
+use parking_lot::Mutex;
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -32,6 +35,7 @@ pub(crate) struct Sources {
     pub(crate) spark: Arc<SparkMetrics>,
     pub(crate) results: libra_storage::ResultMetrics,
     pub(crate) lease: LeaseSlot,
+    pub(crate) stream_labels: Mutex<streams::Labels>,
 }
 
 /// The node's lease. Empty until the actors run.
@@ -61,6 +65,7 @@ impl Collector for Sources {
         cluster::collect_lease(&mut scrape, self.lease.get());
         pools::collect(&mut scrape, &self.service);
         server_groups::collect(&mut scrape, &self.service);
+        streams::collect(&mut scrape, &self.service, &mut self.stream_labels.lock());
         installation::collect(&mut scrape, &self.service.options().config.node.data_dir);
         scrape.0
     }

@@ -128,6 +128,7 @@ impl Parts {
             spark: Arc::clone(&self.spark),
             results: self.results.metrics().clone(),
             lease: Arc::clone(&lease),
+            stream_labels: Default::default(),
         };
         node_metrics::register(metrics, sources)?;
         Ok(lease)

@@ -66,6 +66,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     );
     tasks.spawn("history", history::record(raft(), history()));
     tasks.spawn("usage-history", history::record_usage(raft(), history()));
+    tasks.spawn("stream-history", history::record_streams(raft(), history()));
     tasks.spawn("batch-history", history::record_batches(raft(), history()));
     let (settings, clock) = (parts.service.effective_config().clone(), service());
     let now_ms = move || clock.now_ms();

@@ -18,6 +18,7 @@ mod reuse;
 mod servers;
 mod session_state;
 mod setting;
+mod streams;
 mod totals;
 mod transitions;
 mod upload;

@@ -79,7 +79,11 @@ impl Registry {
     /// under a lock with a name.
     pub fn open_commits(&self, owner: &LockOwner) -> Vec<AbandonedCommit> {
         let mut by_operation: BTreeMap<&str, Vec<&Lock>> = BTreeMap::new();
-        for lock in owner.locks.iter().filter(|it| it.is_publishing) {
+        for lock in owner
+            .locks
+            .iter()
+            .filter(|it| it.is_publishing && !it.is_of_checkpoint())
+        {
             by_operation.entry(&lock.operation).or_default().push(lock);
         }
         let commit = |locks: Vec<&Lock>| {

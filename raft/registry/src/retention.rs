@@ -6,7 +6,7 @@ use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{JobId, SessionId};
 
 use super::default_sessions::{counts_as_client, is_of_thrift, is_shared_default};
-use super::records::{is_streaming, text_bytes};
+use super::records::text_bytes;
 use super::state::Registry;
 
 /// Maximum size of the texts of all ended statements, in bytes. Beyond this, the oldest statements are removed early.
@@ -67,7 +67,7 @@ impl Registry {
             .filter(|it| counts_as_client(it) && user.is_none_or(|user| it.user == user));
         let idle = clients.filter(|it| {
             let since = it.last_activity_ms.saturating_add(MIN_ABANDONED_IDLE_MS);
-            since <= now_ms && !self.has_work(&it.session_id) && !self.is_needed_by_guests(it)
+            since <= now_ms && !self.is_busy(&it.session_id) && !self.is_needed_by_guests(it)
         });
         let longest = idle.min_by_key(|it| it.last_activity_ms);
         longest.map(|it| it.session_id.clone())
@@ -91,7 +91,7 @@ impl Registry {
     /// Time when the session reaches its idle timeout; `None` if the session has no such timeout, or has queued or
     /// running statements. A superseded `default` is closed as soon as it has no such statements.
     fn idle_until_ms(&self, session: &SessionRecord) -> Option<u64> {
-        if !session.state().is_live() || self.has_work(&session.session_id) {
+        if !session.state().is_live() || self.is_busy(&session.session_id) {
             return None;
         }
         if self.is_needed_by_guests(session) {
@@ -107,14 +107,6 @@ impl Registry {
             timeout_ms = timeout_ms.max(MIN_PARKED_TIMEOUT_MS);
         }
         may_time_out.then(|| session.last_activity_ms.saturating_add(timeout_ms))
-    }
-
-    /// Whether the session has queued or running statements. Streaming queries do not count: if a client makes no
-    /// calls, its session ends together with its streaming queries, as in Spark itself.
-    pub(super) fn has_work(&self, session: &str) -> bool {
-        let jobs = self.index.sessions.get(session);
-        let mut active = jobs.into_iter().flat_map(|jobs| &jobs.active);
-        active.any(|job| self.statement(*job).is_some_and(|it| !is_streaming(it)))
     }
 
     /// Whether the session has queued or running statements, streaming queries included.

@@ -14,7 +14,7 @@ use crate::output::{Cell, Change, Page, Printable, Sink, age, state, watch};
 pub(super) enum LocksCommand {
     /// Lists who holds the locks of tables, and who waits.
     List(WatchArguments),
-    /// Frees the locks of a Spark server or a batch that has died during a commit.
+    /// Frees the locks of a Spark server or a batch that has died during a commit or a streaming query.
     ///
     /// A server that starts again at the same address frees them by itself.
     Release {

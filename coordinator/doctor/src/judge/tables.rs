@@ -9,6 +9,24 @@ use super::{Check, Facts, Findings, Severity, listed};
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     promises(facts, findings);
     stuck_locks(facts, findings);
+    abandoned_checkpoints(facts, findings);
+}
+
+fn abandoned_checkpoints(facts: &Facts, findings: &mut Findings) {
+    let mut by_owner: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for lock in facts.locks.iter().filter(|it| it.is_abandoned_checkpoint()) {
+        by_owner.entry(&lock.owner).or_default().push(&lock.name);
+    }
+    for (owner, names) in by_owner {
+        let what = format!(
+            "{owner} has stopped answering, and still locks {}: no streaming query can start there",
+            listed(names)
+        );
+        let cure = format!(
+            "make sure that its process has ended, and run: libra admin locks release {owner}"
+        );
+        findings.add(Check::Tables, Severity::Warning, None, what, cure);
+    }
 }
 
 /// Servers with the same limit share a finding.

@@ -12,7 +12,7 @@ use libra_api::{
 };
 use libra_proto::registry::{
     AdmitDriver, BatchDriver, BatchRecord, BatchState, EndBatch, LockOwner, RejectionCode,
-    StatementError, UpdateBatch, applied, command,
+    StatementError, StreamProgress, UpdateBatch, applied, command,
 };
 use libra_proto::secrets;
 use libra_proto::text::hex;
@@ -224,7 +224,14 @@ impl BatchService {
         let usage = report.usage.map(Into::into).or(batch.usage);
         let (reads, writes) = (first_names(&report.reads), first_names(&report.writes));
         let has_new_tables = reads.len() > batch.reads.len() || writes.len() > batch.writes.len();
-        if driver == known && usage == batch.usage && !has_new_node && !has_new_tables {
+        let streams = StreamProgress::bounded(&report.streams);
+        let has_progress = !streams.is_empty() && streams != batch.streams;
+        if driver == known
+            && !has_progress
+            && usage == batch.usage
+            && !has_new_node
+            && !has_new_tables
+        {
             return Ok(Arc::clone(batch));
         }
         let update = command::Kind::UpdateBatch(UpdateBatch {
@@ -232,6 +239,7 @@ impl BatchService {
             driver: Some(driver),
             log_nodes: if has_new_node { wanted } else { Vec::new() },
             usage,
+            streams,
             reads: if has_new_tables { reads } else { Vec::new() },
             writes: if has_new_tables { writes } else { Vec::new() },
         });
@@ -456,6 +464,7 @@ mod tests {
             usage: None,
             reads: Vec::new(),
             writes: Vec::new(),
+            streams: Vec::new(),
             protocol: PLUGIN_PROTOCOL,
         }
     }

@@ -13,6 +13,8 @@ use crate::{BackgroundService, Caller, ServerService, ServiceError};
 
 /// The registry keeps the names of changed folders for a long time.
 const MAX_FOLDER_BYTES: usize = 512;
+/// Minimum time between two commits that only renew the locks of checkpoints, in ms.
+const MIN_RENEWAL_MS: u64 = 2_000;
 
 impl ServerService {
     /// Commits the locks of a report. The answer has all changes that were committed before the report was made.
@@ -24,11 +26,13 @@ impl ServerService {
         report: &LockReport,
     ) -> Result<LockAnswer, ServiceError> {
         self.core.read_index(caller).await?;
+        let now_ms = self.core.now_ms();
         // Readers only ask for versions, and waiters repeat their reports. Neither needs a commit.
         let has_news = self
             .core
             .view(|registry| match registry.lock_owner(&owner.process) {
                 Some(known) if known.sequence >= report.sequence => false,
+                Some(known) if only_repeats_checkpoints(known, report, now_ms) => false,
                 known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
             });
         let process = owner.process.clone();
@@ -78,7 +82,7 @@ impl ServerService {
         });
         (!names.is_empty()).then(|| {
             format!(
-                "{server} is in a commit, and still locks {}. If its process has ended, free them: libra admin locks release {server}",
+                "{server} is in a commit or runs a stream, and still locks {}. If its process has ended, free them: libra admin locks release {server}",
                 Vec::from_iter(names).join(", ")
             )
         })
@@ -194,6 +198,18 @@ impl BackgroundService {
     }
 }
 
+/// Whether the report has only locks of checkpoints, which were just renewed. They last for months, and each query of
+/// their server would otherwise cost a commit.
+fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64) -> bool {
+    let tickets = known.locks.iter().map(|it| it.ticket);
+    now_ms.saturating_sub(known.heard_at_ms) < MIN_RENEWAL_MS
+        && known
+            .locks
+            .iter()
+            .all(|it| it.is_of_checkpoint() && it.is_publishing)
+        && tickets.eq(report.locks.iter().map(|it| it.ticket))
+}
+
 /// Replaces each changed folder with a long name by one above it. The new version of that folder covers it.
 fn with_short_folders(lock: &Lock) -> Lock {
     let mut lock = lock.clone();
@@ -222,6 +238,7 @@ fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
 fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64>) -> TableLock {
     let state = match registry.locks_before(lock).next() {
         Some(_) => LockState::Waiting,
+        None if lock.is_publishing && lock.is_of_checkpoint() => LockState::Streaming,
         None if lock.is_publishing => LockState::Publishing,
         None => LockState::Held,
     };

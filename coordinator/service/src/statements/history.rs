@@ -142,6 +142,12 @@ impl StatementService {
         table: &str,
     ) -> Result<Vec<TableUser>, ServiceError> {
         let mut users = self.core.registry.history.table_users(table).await?;
+        let (table, now_ms) = (table.to_lowercase(), self.core.now_ms());
+        self.core.view(|registry| {
+            for statement in registry.running_statements() {
+                add_running_uses(&mut users, statement, &table, now_ms);
+            }
+        });
         users.retain(|it| caller.sees(&it.user));
         Ok(users)
     }
@@ -256,6 +262,31 @@ impl StatementPage {
                 .map(StatementSnapshot::job)
                 .filter(|_| is_cut),
             statements,
+        }
+    }
+}
+
+/// Puts the user of a running statement first in `users`, if it uses the table. Only streaming queries have tables before
+/// their end.
+fn add_running_uses(
+    users: &mut Vec<TableUser>,
+    statement: &StatementRecord,
+    table: &str,
+    now_ms: u64,
+) {
+    for (names, is_write) in [(&statement.reads, false), (&statement.writes, true)] {
+        if names.iter().any(|it| it == table) {
+            let earlier = users.extract_if(.., |it| {
+                it.user == statement.user && it.is_write == is_write
+            });
+            let user = TableUser {
+                user: statement.user.clone(),
+                is_write,
+                statements: 1 + earlier.map(|it| it.statements).sum::<u64>(),
+                last_ms: now_ms,
+                last_job: JobId(statement.job),
+            };
+            users.insert(0, user);
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use libra_proto::registry::Usage;
+use libra_raft::registry::{ListedStream, Registry};
 use libra_storage::history::{DailyCoreTimes, NamedUsage, UsageBy, UsageReport};
 
 use crate::{Caller, ServiceError, StatementService};
@@ -42,7 +43,7 @@ pub struct DailyUsage {
 type SumWithParts = (NamedUsage, Vec<String>);
 
 impl StatementService {
-    /// Returns what a statement has consumed so far. `None` if it had no tasks and used no table yet, or if Spark has no
+    /// Returns what a statement has consumed so far. `None` if it had no tasks, tables or streams yet, or if Spark has no
     /// plug-in.
     pub(crate) fn measured_usage(&self, server: &str, operation_id: &str) -> Option<MeasuredUsage> {
         let operation = self.servers.spark_operation(server, operation_id)?;
@@ -63,13 +64,31 @@ impl StatementService {
             has_tasks: operation.running_tasks > 0,
         };
         let uses_tables = !(operation.reads.is_empty() && operation.writes.is_empty());
-        (measured.has_tasks || measured.usage != Usage::default() || uses_tables)
-            .then_some(measured)
+        (measured.has_tasks
+            || measured.usage != Usage::default()
+            || uses_tables
+            || !operation.streams.is_empty())
+        .then_some(measured)
+    }
+
+    /// Returns the streaming queries of the running statements and batches that the caller may see.
+    ///
+    /// # Errors
+    /// When there is no leader.
+    pub async fn running_streams(
+        &self,
+        caller: &Caller,
+    ) -> Result<Vec<ListedStream>, ServiceError> {
+        self.core.catch_up(caller).await?;
+        let mut streams = self.core.view(Registry::running_streams);
+        streams.retain(|it| caller.sees(&it.user));
+        Ok(streams)
     }
 
     /// Sums up what statements have consumed, for each user, group, pool or tag. Sorted by core time, longest first.
     ///
-    /// A statement counts on the day (UTC) on which it ended. Every day that overlaps `period_ms` is included in full.
+    /// A statement counts on the day (UTC) on which it ended, a streaming query on each day on which it ran.
+    /// Every day that overlaps `period_ms` is included in full.
     /// `period_ms` is in milliseconds since the Unix epoch. A caller who sees only their own statements gets only their
     /// own usage.
     ///

@@ -5,7 +5,7 @@ use libra_proto::secrets;
 use prost::Message;
 use rusqlite::{Transaction, params};
 
-use super::sums::Additions;
+use super::sums::{Additions, Work};
 
 /// SQL that creates the table.
 pub(super) const TABLES: &str = "
@@ -19,6 +19,8 @@ pub(super) fn trim(
     before_ms: u64,
     kept_from_ms: u64,
 ) -> rusqlite::Result<()> {
+    let delete = "DELETE FROM counted_totals WHERE is_batch AND id IN (SELECT batch FROM batches WHERE ended_ms < min(?1, ?2))";
+    transaction.execute(delete, [before_ms, kept_from_ms])?;
     let delete = "DELETE FROM batches WHERE ended_ms < min(?1, ?2)";
     transaction.execute(delete, [before_ms, kept_from_ms])?;
     Ok(())
@@ -44,17 +46,25 @@ pub(super) fn insert(
         return Ok(());
     }
     // The batch adds its usage to the sums, but does not increase the number of statements.
-    let counted = StatementRecord {
+    additions.count(
+        transaction,
+        Work::Batch(batch.batch),
+        &counted_fields(batch),
+        0,
+    )
+}
+
+/// The fields of a batch that the sums need.
+pub(super) fn counted_fields(batch: &BatchRecord) -> StatementRecord {
+    StatementRecord {
         user: batch.user.clone(),
         pool: batch.pool.clone(),
         tags: batch.tags.clone(),
         completed_at_ms: batch.completed_at_ms,
         usage: batch.usage,
-        usage_at_ms: batch.completed_at_ms,
+        running_totals: batch.running_totals.clone(),
         ..StatementRecord::default()
-    };
-    additions.count(&counted, 0);
-    Ok(())
+    }
 }
 
 /// The history keeps batches for a long time, so it never stores their secrets.

@@ -34,4 +34,4 @@ pub use filter::{CONDITIONS, Condition, STATES, StatementFilter, Values, run_tim
 pub use index::TableUser;
 pub use load::{Load, LoadReport, Loads};
 pub use profiles::profile_of;
-pub use record::{record, record_usage};
+pub use record::{record, record_streams, record_usage};

@@ -1,18 +1,23 @@
-//! Writes ended statements to the history.
+//! Writes ended statements, and the usage of streaming queries, to the history.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use libra_proto::types::JobId;
 use libra_raft::Handle;
 use tokio::time::sleep;
 
+use super::batch_table::counted_fields;
 use super::store::{History, Written};
+use super::sums::Work;
 
 /// Maximum number of statements in one transaction.
 const MAX_BATCH: usize = 500;
 /// Pause after each write, so that statements that end meanwhile share one transaction.
 const BATCH_PAUSE: Duration = Duration::from_secs(1);
+/// Time between two additions of what running streaming queries have consumed.
+const STREAMS_PAUSE: Duration = Duration::from_secs(5);
 /// Pause after a failed write.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
@@ -76,6 +81,34 @@ pub async fn record_usage(raft: Handle, history: History) {
             continue;
         }
         sleep(BATCH_PAUSE).await;
+        if !changes.changed().await {
+            return;
+        }
+    }
+}
+
+/// Adds what running streaming queries consume to the daily sums, until the registry closes.
+pub async fn record_streams(raft: Handle, history: History) {
+    let mut changes = raft.subscribe();
+    loop {
+        let running: Vec<_> = raft.view(|registry| {
+            let statements = registry
+                .running_statements()
+                .filter(|it| !it.running_totals.is_empty());
+            let batches = registry
+                .unfinished_batches()
+                .filter(|it| !it.running_totals.is_empty());
+            statements
+                .map(|it| (Work::Statement(it.job), Arc::clone(it)))
+                .chain(batches.map(|it| (Work::Batch(it.batch), Arc::new(counted_fields(it)))))
+                .collect()
+        });
+        if !running.is_empty()
+            && let Err(error) = history.count_running(running).await
+        {
+            tracing::warn!(%error, "the usage of streaming queries is not in the history yet");
+        }
+        sleep(STREAMS_PAUSE).await;
         if !changes.changed().await {
             return;
         }

@@ -18,7 +18,7 @@ use rusqlite::{Connection, OptionalExtension, Transaction, params};
 use thiserror::Error;
 
 use super::index::{self, IndexWriter};
-use super::sums::Additions;
+use super::sums::{Additions, Work};
 use super::{batch_table, load, sums};
 use crate::{Disk, Threads};
 
@@ -26,7 +26,7 @@ use crate::{Disk, Threads};
 const MAX_CONCURRENT_READS: usize = 4;
 /// How long an operation waits while another connection has locked the database.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
-const VERSION: i64 = 2;
+const VERSION: i64 = 3;
 
 /// SQL that creates the tables. The rows of `statements` are small, so reading a million of them takes only about 50
 /// ms. `trigrams` is a view of the text index, and stores nothing.
@@ -148,6 +148,21 @@ impl History {
         .await
     }
 
+    /// Adds to the daily sums what statements and batches with running totals have consumed so far.
+    pub(super) async fn count_running(
+        &self,
+        running: Vec<(Work, Arc<StatementRecord>)>,
+    ) -> Result<(), HistoryError> {
+        self.change(move |transaction| {
+            let mut additions = Additions::default();
+            for (work, record) in &running {
+                additions.count(transaction, *work, record, 0)?;
+            }
+            Ok(additions.write(transaction)?)
+        })
+        .await
+    }
+
     /// Removes statements that ended before `before_ms`, and the oldest statements if there are more than `max`. Keeps
     /// all that ended at `kept_from_ms` or later.
     ///
@@ -177,6 +192,8 @@ impl History {
             }
             index.finish()?;
             load::trim(transaction)?;
+            let delete = format!("DELETE FROM counted_totals WHERE NOT is_batch AND id IN ({old})");
+            transaction.execute(&delete, params![beyond, before_ms, kept_from_ms])?;
             for table in ["texts", "records", "statements"] {
                 let key = if table == "texts" { "rowid" } else { "job" };
                 let delete = format!("DELETE FROM {table} WHERE {key} IN ({old})");
@@ -337,7 +354,7 @@ fn insert(
         add_usage(transaction, statement, additions, index)?;
         return Ok(false);
     }
-    additions.count(statement, 1);
+    additions.count(transaction, Work::Statement(statement.job), statement, 1)?;
     index.add(statement)?;
     // The history keeps statements for a long time, so it never stores their secrets.
     let mut record = secrets::redact_statement(statement).into_owned();
@@ -375,10 +392,11 @@ fn add_usage(
         usage_at_ms: statement.usage_at_ms,
         reads: statement.reads.clone(),
         writes: statement.writes.clone(),
+        streams: statement.streams.clone(),
         ..record
     };
     update_record(transaction, &record)?;
-    additions.count(&record, 0);
+    additions.count(transaction, Work::Statement(record.job), &record, 0)?;
     index.add_names(&record)?;
     Ok(())
 }

@@ -4,6 +4,9 @@
 //! A statement counts on the day (UTC) of its end. A node that has missed statements takes the sums of whole days from
 //! another node, once the days are over.
 //!
+//! A statement or a batch with streaming queries counts on each day while it runs. Its record has a running total for each
+//! day, and `counted_totals` says how much of that is in the sums. So all nodes get the same sums, whenever they look.
+//!
 //! **Invariant:** a statement counts once. Therefore, sums that were copied from another node are never increased.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +14,9 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use libra_proto::peer::CountedDay;
-use libra_proto::registry::{StatementRecord, Usage, UsageDay, UsageSum};
+use libra_proto::registry::{RunningTotal, StatementRecord, Usage, UsageDay, UsageSum};
+use prost::Message as _;
+use rusqlite::types::FromSqlError;
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 
 pub(super) const DAY_MS: u64 = 24 * 3_600_000;
@@ -19,6 +24,8 @@ pub(super) const DAY_MS: u64 = 24 * 3_600_000;
 const DAYS_KEPT: u64 = 397;
 /// Maximum number of tags per user and day that get their own sums. Further tags are not counted.
 const MAX_TAGS: u64 = 1_000;
+/// A batch can report any numbers. SQLite would refuse larger sums, and with them the usage of other users.
+const MAX_AMOUNT: u64 = 1 << 53;
 
 /// A column of `usage_sums`, and its field.
 type Amount = (&'static str, fn(&mut Usage) -> &mut u64);
@@ -51,6 +58,8 @@ pub(super) fn tables() -> String {
     format!(
         "CREATE TABLE counted_days (
             day INTEGER PRIMARY KEY, statements INTEGER NOT NULL, tasks INTEGER NOT NULL, is_copied INTEGER NOT NULL);
+        CREATE TABLE counted_totals (
+            is_batch INTEGER NOT NULL, id INTEGER NOT NULL, usage BLOB NOT NULL, PRIMARY KEY (is_batch, id));
         CREATE TABLE usage_sums (
             day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, {columns},
             PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;"
@@ -176,7 +185,14 @@ impl UsageReport {
     }
 }
 
-/// The amounts that ended statements add to the sums. The amounts are written once per transaction, because many
+/// What the sums count: a statement or a batch, by its number.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Work {
+    Statement(u64),
+    Batch(u64),
+}
+
+/// The amounts that statements add to the sums. The amounts are written once per transaction, because many
 /// statements belong to the same sums.
 #[derive(Debug, Default)]
 pub(super) struct Additions {
@@ -185,10 +201,51 @@ pub(super) struct Additions {
 }
 
 impl Additions {
-    /// Counts a statement on the day on which it ended. `statements` is 0 if the statement was already counted and only
-    /// its usage is new.
-    pub(super) fn count(&mut self, statement: &StatementRecord, statements: u64) {
-        let day = statement.completed_at_ms / DAY_MS;
+    /// Counts the usage that is not in the sums yet: running totals on their days, and the rest on the day of the end.
+    /// `statements` is 0 if only the usage is new. Only a record with running totals may bring the same usage again.
+    pub(super) fn count(
+        &mut self,
+        transaction: &Transaction<'_>,
+        work: Work,
+        record: &StatementRecord,
+        statements: u64,
+    ) -> rusqlite::Result<()> {
+        let last = RunningTotal {
+            day: record.completed_at_ms / DAY_MS,
+            usage: record.usage,
+        };
+        if record.running_totals.is_empty() {
+            self.add(
+                last.day,
+                record,
+                statements,
+                raise(&mut Usage::default(), last.usage.unwrap_or_default()),
+            );
+            return Ok(());
+        }
+        let (is_batch, id) = match work {
+            Work::Statement(job) => (false, job),
+            Work::Batch(batch) => (true, batch),
+        };
+        let select = "SELECT usage FROM counted_totals WHERE (is_batch, id) = (?1, ?2)";
+        let stored: Option<Vec<u8>> = transaction
+            .query_row(select, params![is_batch, id], |row| row.get(0))
+            .optional()?;
+        let mut counted = Usage::decode(stored.unwrap_or_default().as_slice())
+            .map_err(|error| FromSqlError::Other(error.into()))?;
+        let last = (record.completed_at_ms != 0).then_some((&last, statements));
+        for (total, statements) in record.running_totals.iter().map(|it| (it, 0)).chain(last) {
+            let more = raise(&mut counted, total.usage.unwrap_or_default());
+            if statements > 0 || more != Usage::default() {
+                self.add(total.day, record, statements, more);
+            }
+        }
+        let store = "INSERT OR REPLACE INTO counted_totals VALUES (?1, ?2, ?3)";
+        transaction.execute(store, params![is_batch, id, counted.encode_to_vec()])?;
+        Ok(())
+    }
+
+    fn add(&mut self, day: u64, statement: &StatementRecord, statements: u64, more: Usage) {
         let sums = self.days.entry(day).or_default();
         let tags: BTreeSet<&String> = statement.tags.iter().collect();
         let tags = tags.into_iter().map(|tag| ("", tag.as_str()));
@@ -196,7 +253,7 @@ impl Additions {
             let name = [&statement.user, pool, tag].map(str::to_owned);
             let (count, usage) = sums.entry(name).or_default();
             *count += statements;
-            *usage = sum(*usage, statement.usage.unwrap_or_default());
+            *usage = sum(*usage, more);
         }
     }
 
@@ -227,6 +284,18 @@ impl Additions {
         }
         Ok(())
     }
+}
+
+/// Raises each amount of `counted` to that of `total`. Returns the differences.
+fn raise(counted: &mut Usage, mut total: Usage) -> Usage {
+    for (_, field) in AMOUNTS {
+        let more = MAX_AMOUNT
+            .min(*field(&mut total))
+            .saturating_sub(*field(counted));
+        *field(counted) += more;
+        *field(&mut total) = more;
+    }
+    total
 }
 
 fn sum(mut total: Usage, mut more: Usage) -> Usage {

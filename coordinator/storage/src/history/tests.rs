@@ -3,14 +3,14 @@ use std::sync::Arc;
 use libra_api::Profile;
 use libra_proto::peer::ReadHistoryRequest;
 use libra_proto::registry::{
-    BatchProgram, BatchRecord, BatchState, StatementRecord, StatementState, Usage,
+    BatchProgram, BatchRecord, BatchState, RunningTotal, StatementRecord, StatementState, Usage,
 };
 use libra_proto::types::{BatchId, JobId};
 use tempfile::TempDir;
 
 use super::filter::StatementFilter;
 use super::store::decode;
-use super::sums::DAY_MS;
+use super::sums::{DAY_MS, Work};
 use super::{
     BatchSearch, History, LoadReport, Search, SearchPage, UsageBy, UsageReport, profile_of,
 };
@@ -540,4 +540,71 @@ async fn a_file_of_another_format_is_refused() {
     file.pragma_update(None, "user_version", 1).unwrap();
     let error = History::open(path).await.unwrap_err();
     assert!(error.to_string().contains("has format 1"), "{error}");
+}
+
+#[tokio::test]
+async fn a_stream_counts_once_on_each_of_its_days_whenever_a_node_looks() {
+    let usage = |core_ms| {
+        Some(Usage {
+            core_ms,
+            ..Usage::default()
+        })
+    };
+    let running = |totals: &[u64]| StatementRecord {
+        job: 1,
+        user: "ann".to_owned(),
+        usage: usage(totals[totals.len() - 1]),
+        running_totals: (1..)
+            .zip(totals)
+            .map(|(day, ms)| RunningTotal {
+                day,
+                usage: usage(*ms),
+            })
+            .collect(),
+        ..StatementRecord::default()
+    };
+    let days = async |node: &TestHistory| {
+        let report = UsageReport {
+            by: UsageBy::User,
+            user: None,
+            period_ms: 0..9 * DAY_MS,
+        };
+        let days = node
+            .history
+            .daily_core_times(report, vec![vec!["ann".to_owned()]])
+            .await;
+        Vec::from_iter(
+            days.unwrap()
+                .into_iter()
+                .map(|(ms, it)| (ms / DAY_MS, it[0])),
+        )
+    };
+    let (present, absent) = (TestHistory::new().await, TestHistory::new().await);
+    let hostile = Arc::new(StatementRecord {
+        user: "eve".to_owned(),
+        ..running(&[u64::MAX])
+    });
+    for totals in [&[3][..], &[5, 6], &[5, 6]] {
+        let both = vec![
+            (Work::Batch(1), Arc::clone(&hostile)),
+            (Work::Statement(1), Arc::new(running(totals))),
+        ];
+        present.history.count_running(both).await.unwrap();
+    }
+    assert_eq!(days(&present).await, [(1, 5), (2, 1)]);
+
+    let ended = StatementRecord {
+        completed_at_ms: 3 * DAY_MS,
+        ..running(&[5, 12])
+    };
+    let settled = StatementRecord {
+        usage: usage(14),
+        usage_at_ms: 3 * DAY_MS,
+        ..ended.clone()
+    };
+    present.write([ended]).await;
+    for node in [present, absent] {
+        node.write([settled.clone(), settled.clone()]).await;
+        assert_eq!(days(&node).await, [(1, 5), (2, 7), (3, 2)]);
+    }
 }

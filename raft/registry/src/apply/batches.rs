@@ -13,6 +13,7 @@ use libra_proto::types::{BatchId, ErrorClass};
 use super::{Outcome, Step, done, malformed};
 use crate::batch_index::deadline_ms;
 use crate::error::{over_limit, reject};
+use crate::streams::note_running_total;
 
 impl Step<'_> {
     pub(super) fn launch_batch(&mut self, command: &LaunchBatch) -> Outcome {
@@ -120,6 +121,12 @@ impl Step<'_> {
             batch.usage = command.usage.or(batch.usage);
             if !holders.is_empty() {
                 batch.log.get_or_insert_default().holders = holders;
+            }
+            if !command.streams.is_empty() {
+                batch.streams.clone_from(&command.streams);
+            }
+            if !batch.streams.is_empty() {
+                note_running_total(&mut batch.running_totals, batch.usage, self.now);
             }
         });
         self.batch_changed(id);

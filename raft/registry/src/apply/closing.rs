@@ -29,7 +29,7 @@ impl Step<'_> {
             return Ok(done(false));
         }
         let idle_since = command.if_idle_since_ms;
-        if idle_since != 0 && (session.last_activity_ms != idle_since || self.registry.has_work(id))
+        if idle_since != 0 && (session.last_activity_ms != idle_since || self.registry.is_busy(id))
         {
             return Err(reject(RejectionCode::NotIdle, id));
         }

@@ -1,13 +1,14 @@
-//! Records what ended statements have consumed.
+//! Records what statements have consumed, and the progress of their streaming queries.
 
-use libra_proto::registry::RecordUsage;
+use libra_proto::registry::{RecordUsage, StatementState};
 use libra_proto::types::JobId;
 
 use super::{Outcome, Step, done};
+use crate::streams::note_running_total;
 
 impl Step<'_> {
-    /// Records the usage of each statement once. Statements that have not ended, or that the registry no longer has,
-    /// are left out.
+    /// Records the final usage of each ended statement once, and the interim usage of running statements. All other
+    /// entries are left out.
     pub(super) fn record_usage(&mut self, command: &RecordUsage) -> Outcome {
         let last = self.registry.index.with_usage.last();
         let at_ms = last.map_or(self.now, |(last_ms, _)| self.now.max(last_ms + 1));
@@ -17,7 +18,12 @@ impl Step<'_> {
             let Ok(statement) = self.statement(job) else {
                 continue;
             };
-            if !statement.state().has_ended() || statement.usage_at_ms != 0 {
+            let is_due = if entry.is_interim {
+                statement.state() == StatementState::Running
+            } else {
+                statement.state().has_ended() && statement.usage_at_ms == 0
+            };
+            if !is_due {
                 continue;
             }
             let id = statement.session_id.clone();
@@ -36,7 +42,12 @@ impl Step<'_> {
                 statement.usage = usage;
                 statement.reads = reads;
                 statement.writes.clone_from(&entry.writes);
-                statement.usage_at_ms = at_ms;
+                statement.streams.clone_from(&entry.streams);
+                if entry.is_interim {
+                    note_running_total(&mut statement.running_totals, usage, self.now);
+                } else {
+                    statement.usage_at_ms = at_ms;
+                }
             });
             self.statement_changed(job, &id);
             changed = true;

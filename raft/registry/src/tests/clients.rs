@@ -211,7 +211,7 @@ fn streaming_queries_run_beside_the_slots_and_have_a_limit_of_their_own() {
 }
 
 #[test]
-fn a_streaming_query_needs_no_client_but_ends_with_an_idle_session() {
+fn a_streaming_query_needs_no_client_and_keeps_its_session() {
     let mut bench = bench();
     let job = bench.submitted(starts_stream("a", "1"));
     let job = job.statement.unwrap().job;
@@ -220,8 +220,11 @@ fn a_streaming_query_needs_no_client_but_ends_with_an_idle_session() {
     bench.now += 3_600_000;
     assert!(bench.jobs(time_out(&[job])).is_empty());
     let idle = bench.session("a").last_activity_ms;
+    bench.rejects(close_if_idle("a", idle), RejectionCode::NotIdle);
+    assert_eq!(bench.statement(job).cancel_requested_at_ms, 0);
+    bench.done(ends(job, StatementState::Succeeded));
+    let idle = bench.session("a").last_activity_ms;
     bench.done(close_if_idle("a", idle));
-    assert_ne!(bench.statement(job).cancel_requested_at_ms, 0);
 }
 
 #[test]

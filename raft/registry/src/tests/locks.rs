@@ -70,6 +70,24 @@ fn waits_for(bench: &Bench, process: &str) -> String {
 }
 
 #[test]
+fn a_silent_stream_keeps_its_checkpoint_and_leaves_no_table_half_written() {
+    let checkpoint = |folder| Lock {
+        is_publishing: true,
+        ..lock(&format!("checkpoint file://{folder}"), true)
+    };
+    let mut bench = bench();
+    bench.done(sync("a", 1, [checkpoint("/c")]));
+    bench.done(sync("same", 1, [checkpoint("/c")]));
+    bench.done(sync("below", 1, [checkpoint("/c/d")]));
+    bench.done(free("a", Some(1)));
+    assert_eq!(["same", "below"].map(|it| waits_for(&bench, it)), ["a", ""]);
+    let owner = bench.registry.lock_owner("a").unwrap();
+    assert_eq!(bench.registry.open_commits(owner), []);
+    bench.done(free("a", None));
+    assert_eq!(waits_for(&bench, "same"), "");
+}
+
+#[test]
 fn locks_conflict_if_they_overlap_and_one_is_exclusive() {
     for (first, second, waits) in [
         (lock("t", true), lock("t", false), "a"),

@@ -43,3 +43,35 @@ fn usage_is_recorded_once_and_only_after_the_end() {
     assert!(!bench.changed(record(&[1], 7)));
     assert_eq!(core_ms(&bench, 1), Some(5));
 }
+
+#[test]
+fn a_running_stream_has_a_total_for_each_day() {
+    let interim = |core_ms| {
+        let statements = vec![StatementUsage {
+            job: 1,
+            usage: Some(Usage {
+                core_ms,
+                ..Usage::default()
+            }),
+            streams: vec![StreamProgress::default()],
+            is_interim: true,
+            ..StatementUsage::default()
+        }];
+        Kind::RecordUsage(RecordUsage { statements })
+    };
+    let mut bench = Bench::with_open_session(1);
+    bench.run_many(1);
+    let today = bench.now / 86_400_000;
+    bench.done(interim(3));
+    bench.done(interim(5));
+    bench.now += 86_400_000;
+    bench.done(interim(9));
+    assert_eq!(bench.registry.running_streams()[0].part_of, "job-1");
+    bench.done(ends(1, StatementState::Succeeded));
+    assert_eq!(bench.registry.running_streams(), []);
+    assert!(!bench.changed(interim(10)), "it comes too late");
+    assert!(bench.changed(record(&[1], 11)));
+    let totals = bench.statement(1).running_totals.clone().into_iter();
+    let totals = totals.map(|it| (it.day, it.usage.unwrap().core_ms));
+    assert_eq!(Vec::from_iter(totals), [(today, 5), (today + 1, 9)]);
+}

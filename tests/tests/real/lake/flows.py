@@ -5,8 +5,8 @@ from itertools import product
 from pathlib import Path
 
 from common import SCHEMA, admin
-from libra_kit import DENIED, equal, fails, run_cases
-from libra_kit.users import rest, session
+from libra_kit import DENIED, equal, fails, run_cases, wait_until
+from libra_kit.users import call, rest, session
 from pyspark.pipelines.spark_connect_graph_element_registry import SparkConnectGraphElementRegistry
 from pyspark.pipelines.spark_connect_pipeline import create_dataflow_graph, start_run
 
@@ -83,6 +83,8 @@ def streams_run_as_their_user(using):
         own = schema(user, using)
         query = start_stream(user, using, f"{own}.src", f"{own}.out", "own")
         query.processAllAvailable()
+        running = lambda table: call(user, "GET", f"statements?state=running&table={own}.{table}")["statements"]
+        wait_until("the tables of the running stream", lambda: running("src") and running("out"))
         query.stop()
     alices, bobs = schema("alice", using), schema("bob", using)
     fails(lambda: start_stream("bob", using, f"{alices}.src", f"{bobs}.out", "read").processAllAvailable(), DENIED)

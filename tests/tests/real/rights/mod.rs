@@ -215,6 +215,35 @@ async fn long_real_group_changes_and_disabling_a_user_reach_open_connections() -
 }
 
 #[tokio::test]
+async fn long_real_streams_show_their_progress_and_never_share_a_checkpoint() -> Result<()> {
+    let spark = start_spark().await?;
+    let cluster = Cluster::on(&spark.address())
+        .profile(Profile::Patient)
+        .set("libra.security.authentication", "token")
+        .set("libra.security.roles.admin.users", "admins")
+        .set("libra.bootstrap-token", ADMIN_TOKEN)
+        .set("libra.rights", "on")
+        .set("libra.session.timeout-minutes", "0.25")
+        .set("spark.launch.master", "local[1]")
+        .set("spark.launch.outlives-minutes", "0.5")
+        .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
+        .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)
+        .start()
+        .await?;
+    let (node, pid) = (cluster.node(1)?, spark.pid().context("no pid")?.to_string());
+    let urls = [node, cluster.node(2)?, cluster.node(3)?]
+        .map(|it| it.api.base())
+        .join(",");
+    let tokens = tokens_of_users(node, ADMIN_TOKEN).await?;
+    run_users(
+        "real/rights/streams.py",
+        node,
+        &[&tokens, &urls, &spark.address(), &pid],
+    )
+    .await
+}
+
+#[tokio::test]
 async fn long_real_rights_hold_in_exclusive_servers() -> Result<()> {
     let node = launching_node()?.set("libra.session.mode", "ISOLATED");
     run_with_rights(node, "real/rights/exclusive_server.py", &[]).await?;

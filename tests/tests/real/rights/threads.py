@@ -271,6 +271,10 @@ def streams_of_a_reader():
 
     query = start("bob", "follow", shared(), once=False).toTable("bob.followed")
     query.processAllAvailable()
+    fails(start("bob", "follow", shared()).format("noop").start, "LIBRA_CHECKPOINT_IN_USE")
+    readers = lambda: call("bob", "GET", "statements?state=running&table=alice.shared")["statements"]
+    progress = lambda: [(it["name"], it["batchId"]) for reader in readers() for it in reader["streams"]]
+    wait_until("the stream's progress", lambda: progress() == [("follow", 0)])
     SQL["alice"]("REVOKE SELECT ON alice.shared FROM bob")
     SQL["alice"]("INSERT INTO alice.shared VALUES (2)")
     fails(lambda: query.awaitTermination(120), "may not read spark_catalog.alice.shared")

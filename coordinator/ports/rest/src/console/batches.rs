@@ -12,6 +12,7 @@ use super::listing::PAGE_ROWS;
 use super::page::{Visit, redirect_to};
 use super::parts::{duration, facts, head, state, time};
 use super::query::{of_form, with_parameters};
+use super::streams;
 use super::usage::consumed;
 use crate::extract::BatchPath;
 use crate::problem::Problem;
@@ -104,6 +105,7 @@ pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Respo
         .batches
         .batch(caller, id, tokio::time::Instant::now())
         .await?;
+    let streams = streams::section(&batch.streams, batch.state().has_ended());
     let may_change = caller.owns(&batch.user);
     let log = if may_change {
         Some(
@@ -132,6 +134,7 @@ pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Respo
         @if let Some(error) = &batch.error {
             section.failure { h2 { (error.error_class) } pre { (error.message) } }
         }
+        (streams)
         (about(&batch, visit.role() != Role::User))
         section.source {
             h2 { "Output" }

@@ -31,6 +31,7 @@ fn row(lock: &TableLock, may_release: bool) -> Markup {
         LockState::Waiting | LockState::Unspecified => "waiting",
         LockState::Held => "held",
         LockState::Publishing => "publishing",
+        LockState::Streaming => "streaming",
     };
     html! {
         tr {
@@ -41,7 +42,7 @@ fn row(lock: &TableLock, may_release: bool) -> Markup {
             td {
                 (lock.owner) @if lock.owner_is_silent { b { " does not answer" } }
                 @if !lock.owner_location.is_empty() { div.muted { (lock.owner_location) } }
-                @if may_release && lock.is_stuck() { " " (release_button(&lock.owner)) }
+                @if may_release && (lock.is_stuck() || lock.is_abandoned_checkpoint()) { " " (release_button(&lock.owner)) }
             }
         }
     }

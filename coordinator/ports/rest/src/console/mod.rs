@@ -32,6 +32,7 @@ mod settings;
 mod spark;
 mod statement;
 mod statements;
+mod streams;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -12,7 +12,7 @@ use maud::{Markup, html};
 
 use super::page::Visit;
 use super::parts::word;
-use super::{batches, load, parts, pools, servers};
+use super::{batches, load, parts, pools, servers, streams};
 use crate::problem::Problem;
 use crate::routes::cluster::cluster;
 
@@ -53,6 +53,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         (list("Running", "running", others, &running))
         (list("Waiting", "queued", None, &queued))
         (running_batches(&visit).await?)
+        (streams::running(services.statements.running_streams(&visit.caller).await?))
         div.columns {
             section {
                 h2 { a href="/pools" { "Pools" } }

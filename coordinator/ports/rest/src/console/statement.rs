@@ -32,6 +32,7 @@ use super::profile;
 use super::query::statements_with;
 use super::rights::{missing_of, table_path};
 use super::sessions::spark_page;
+use super::streams;
 use super::usage::consumed;
 use crate::Api;
 use crate::extract::StatementPath;
@@ -91,6 +92,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         @if let Some(sentence) = written_after_failure(record) { p #written { b { (sentence) } } }
         @if let Some(error) = &record.error { (failure(error)) }
         (missing_of(&visit, record).await)
+        (streams::section(&record.streams, record.state().has_ended()))
         @if view.reused.is_some() {
             p #reuse {
                 "Spark did not run this query. It got the result of "

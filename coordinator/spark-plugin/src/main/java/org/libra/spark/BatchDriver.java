@@ -379,6 +379,7 @@ public final class BatchDriver {
         log.bytesWritten(),
         log.replicasWithFullLog(),
         progress.usage(),
+        progress.streams(),
         progress.reads(),
         progress.writes(),
         Protocol.VERSION);

@@ -15,6 +15,7 @@ import org.libra.spark.launch.BatchListener;
 import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.streams.StreamWatcher;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -47,6 +48,10 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
           session -> PlanRule.observer(plan -> recordTables(plan, session, true)));
       hooks.beforeAnalysis(
           session -> PlanRule.observer(plan -> recordTables(plan, session, false)));
+      StreamWatcher.install(
+          hooks,
+          (plan, session) -> recordTables(plan, session, true),
+          (operation, progress) -> BatchListener.recordStream(progress));
       LibraExtensions.installForBatch(hooks, context.get());
     }
     return BoxedUnit.UNIT;

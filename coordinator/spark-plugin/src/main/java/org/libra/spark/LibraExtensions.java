@@ -30,6 +30,7 @@ import org.libra.spark.scheduler.FindPreemptibleStages;
 import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
 import org.libra.spark.session.NoteCachedPlans;
 import org.libra.spark.streams.RefuseHiddenWrites;
+import org.libra.spark.streams.StreamWatcher;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
 import org.libra.spark.tables.InvalidateCatalogFunctions;
@@ -46,7 +47,6 @@ import org.libra.spark.views.MetricViews;
 import org.libra.spark.writes.RecordVisibleChanges;
 import org.libra.spark.writes.RegisterCancellableWrites;
 import scala.Option;
-import scala.runtime.BoxedUnit;
 
 /** Installs the plug-in's analyzer rules, listeners and static settings in Spark. */
 final class LibraExtensions {
@@ -95,12 +95,10 @@ final class LibraExtensions {
     hooks.wrapParser(JdbcMetadata::wrapParser);
     hooks.wrapParser((parser, session) -> MetricViews.wrapParser(parser));
     extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session).forSpark());
-    extensions.injectCheckRule(
-        session ->
-            plan -> {
-              RightsCheck.checkAnalyzedPlan(plan, (SparkSession) session);
-              return BoxedUnit.UNIT;
-            });
+    hooks.checkAnalysis(RightsCheck::checkAnalyzedPlan);
+    // After the check of rights, so that nobody can lock or probe a checkpoint without a right on
+    // it.
+    StreamWatcher.install(hooks, RightsCheck::recordStream, OperationTracker::recordStream);
     hooks.beforeAnalysis(CheckProcedureRights::new);
     hooks.beforeAnalysis(CheckTableFormatRights::new);
     hooks.beforeAnalysis(session -> new CheckFileQueryRights());

@@ -26,7 +26,6 @@ import org.libra.spark.rights.OwnedObjects;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.session.CatalogId;
 import org.libra.spark.session.SessionStates;
-import org.libra.spark.streams.RunningStreams;
 import org.libra.spark.usage.OperationTracker;
 import org.libra.spark.usage.ProfileCollector;
 
@@ -99,7 +98,6 @@ public final class CoordinatorCalls {
   }
 
   private static OperationsReport operationsSince(long cursor) {
-    RunningStreams.operationIds().forEach(OperationTracker::keep);
     return OperationTracker.reportChangesSince(cursor, context());
   }
 

@@ -12,6 +12,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import scala.collection.immutable.Seq;
+import scala.runtime.BoxedUnit;
 
 /**
  * The points of Spark's planning at which the plug-in adds code. Each session creates its own
@@ -29,6 +30,16 @@ public record Hooks(SparkSessionExtensions extensions) {
   public void afterAnalysis(Function<SparkSession, PlanRule> rule) {
     extensions.injectPostHocResolutionRule(
         session -> rule.apply((SparkSession) session).forSpark());
+  }
+
+  /** Shows the observer each plan that has passed Spark's analysis. */
+  public void checkAnalysis(BiConsumer<LogicalPlan, SparkSession> observer) {
+    extensions.injectCheckRule(
+        session ->
+            plan -> {
+              observer.accept(plan, (SparkSession) session);
+              return BoxedUnit.UNIT;
+            });
   }
 
   /**

@@ -1,11 +1,13 @@
 package org.libra.spark.compat;
 
+import java.util.Arrays;
 import java.util.Locale;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
+import org.apache.spark.sql.classic.StreamingQueryManager;
 import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
@@ -34,6 +36,7 @@ public final class CallStack {
   static final Frame RESOLVE_RELATION = new Frame(Catalog.class, "resolveRelation");
   static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
   static final Frame FILES_OF_BATCH = new Frame(FileStreamSource.class, "getBatch");
+  static final Frame START_STREAM = new Frame(StreamingQueryManager.class, "startQuery");
   static final String VIEW_RESOLUTION = "ViewResolution";
 
   /** Matches the classes that run nested statements, such as SQL scripts and procedures. */
@@ -60,7 +63,21 @@ public final class CallStack {
           Pattern.quote(TableFormats.DELTA)
               + "(DeltaAnalysis|ResolveDeltaMergeInto|util\\.AnalysisHelper)(\\$.*)?");
 
+  /** The JVM cuts longer stack traces off. */
+  private static final int MAX_TRACE_DEPTH = 1024;
+
   private CallStack() {}
+
+  /** Returns false if the thread is certainly not starting a streaming query now. */
+  public static boolean mayBeStartingStream(Thread thread) {
+    StackTraceElement[] frames = thread.getStackTrace();
+    return frames.length >= MAX_TRACE_DEPTH
+        || Arrays.stream(frames)
+            .anyMatch(
+                it ->
+                    it.getClassName().equals(START_STREAM.type().getName())
+                        && it.getMethodName().equals(START_STREAM.method()));
+  }
 
   /**
    * Returns whether this thread is planning the statement that a client has sent. Returns false for

@@ -18,15 +18,17 @@ import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.MayBeAbsent;
+import org.libra.spark.protocol.StreamProgress;
+import org.libra.spark.usage.LatestProgress;
 import org.libra.spark.usage.TaskUsage;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
 
 /**
- * Runs in the batch program, and writes its application id, UI URL, resource usage and tables to a
- * file for {@code BatchDriver}. The state is static, because a program can start several
- * SparkContexts in turn.
+ * Runs in the batch program, and writes its application id, UI URL, resource usage, streams and
+ * tables to a file for {@code BatchDriver}. The state is static, because a program can start
+ * several SparkContexts in turn.
  */
 public final class BatchListener extends SparkListener {
   /** The environment variable with the folder of the batch. */
@@ -42,6 +44,7 @@ public final class BatchListener extends SparkListener {
   private static final TaskUsage USAGE = new TaskUsage();
   private static final Set<String> READS = new LinkedHashSet<>();
   private static final Set<String> WRITES = new LinkedHashSet<>();
+  private static final LatestProgress STREAMS = new LatestProgress();
   private static String applicationId = "";
   private static long writtenAt;
 
@@ -57,6 +60,7 @@ public final class BatchListener extends SparkListener {
       @MayBeAbsent String applicationId,
       @MayBeAbsent String uiUrl,
       @MayBeAbsent BatchMessages.ResourceUsage usage,
+      List<StreamProgress> streams,
       List<String> reads,
       List<String> writes) {}
 
@@ -68,7 +72,7 @@ public final class BatchListener extends SparkListener {
     try {
       return Json.read(Files.readString(folder.resolve(FILE)), Progress.class);
     } catch (IOException noApplication) {
-      return new Progress(null, null, null, List.of(), List.of());
+      return new Progress(null, null, null, List.of(), List.of(), List.of());
     }
   }
 
@@ -77,6 +81,13 @@ public final class BatchListener extends SparkListener {
     boolean hasNewReads = READS.size() < MAX_TABLES && READS.addAll(reads);
     boolean hasNewWrites = WRITES.size() < MAX_TABLES && WRITES.addAll(writes);
     if (hasNewReads || hasNewWrites) {
+      write();
+    }
+  }
+
+  /** Adds the progress of a streaming query to the batch's progress file. */
+  public static synchronized void recordStream(StreamProgress progress) {
+    if (STREAMS.update(progress)) {
       write();
     }
   }
@@ -125,7 +136,12 @@ public final class BatchListener extends SparkListener {
     String uiUrl = context.flatMap(SparkContext::uiWebUrl).getOrElse(() -> null);
     Progress progress =
         new Progress(
-            applicationId, uiUrl, USAGE.toResourceUsage(), List.copyOf(READS), List.copyOf(WRITES));
+            applicationId,
+            uiUrl,
+            USAGE.toResourceUsage(),
+            STREAMS.toList(),
+            List.copyOf(READS),
+            List.copyOf(WRITES));
     Path file = Path.of(folder, FILE);
     Path next = Path.of(folder, FILE + ".new");
     try {

@@ -226,6 +226,14 @@ public final class LockRegistryClient {
       return waitsFor;
     }
 
+    /** Returns whether the lock is held within {@code nanos} after the registry's first answer. */
+    public boolean tryAcquire(long nanos) throws InterruptedException {
+      synchronized (LockRegistryClient.this) {
+        await(() -> ticket != 0 || !waitsFor.isEmpty(), Long.MAX_VALUE);
+        return await(() -> ticket != 0, nanos);
+      }
+    }
+
     /** Waits until the lock is held. There is no timeout, even if the coordinators are down. */
     public void awaitAcquired() throws IOException, InterruptedException {
       synchronized (LockRegistryClient.this) {

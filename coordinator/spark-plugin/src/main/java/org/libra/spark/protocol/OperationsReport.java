@@ -40,6 +40,7 @@ public record OperationsReport(
       @MayBeAbsent @JsonProperty("waitsFor") LockWait lockWait,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
+      List<StreamProgress> streams,
       List<GrantMessages.Grant> missingRights) {}
 
   /**

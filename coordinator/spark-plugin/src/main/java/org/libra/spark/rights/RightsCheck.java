@@ -99,6 +99,15 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     refuse(needs, grants);
   }
 
+  /**
+   * Records the tables of a streaming query at its start. Its first micro-batch may be far away.
+   */
+  public static void recordStream(LogicalPlan plan, SparkSession session) {
+    RequiredRights needs = new RequiredRights(session, Grants.current());
+    needs.add(plan, Caller.current());
+    OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
+  }
+
   /** Checks a plan just after its analysis. */
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
     Grants grants = Grants.current();

@@ -52,14 +52,6 @@ public final class RunningStreams {
     }
   }
 
-  /** Returns the ids of the operations that have a running query. */
-  public static List<String> operationIds() {
-    return all().stream()
-        .map(stream -> stream.context().property(DriverContext.OPERATION_ID_PROPERTY))
-        .filter(id -> id != null)
-        .toList();
-  }
-
   /**
    * Returns the running query in whose session a request was sent.
    *

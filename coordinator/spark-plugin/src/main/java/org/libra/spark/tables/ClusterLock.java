@@ -21,7 +21,7 @@ public final class ClusterLock implements AutoCloseable {
    * The maximum length of a lock name. Coordinators reject a batch's request for a longer name, so
    * the batch would wait for the lock forever.
    */
-  private static final int MAX_NAME_BYTES = 8 << 10;
+  public static final int MAX_NAME_BYTES = 8 << 10;
 
   private InProcessLocks.Handle inProcess;
   private LockRegistryClient.Lock inRegistry;

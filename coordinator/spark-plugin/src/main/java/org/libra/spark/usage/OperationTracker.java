@@ -29,6 +29,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.OperationsReport;
+import org.libra.spark.protocol.StreamProgress;
 import scala.Tuple4;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -176,9 +177,11 @@ public final class OperationTracker extends SparkListener {
     change(DriverContext.operationId(), it -> it.recordTables(reads, writes));
   }
 
-  /** Keeps the record of an operation that may be idle for long, such as a streaming query. */
-  public static void keep(String id) {
-    change(id, it -> {});
+  /**
+   * Records the progress of an operation's streaming query. Each call keeps the operation's record.
+   */
+  public static void recordStream(String id, StreamProgress progress) {
+    change(id, it -> it.streams.update(progress));
   }
 
   /** Records the rights that a request lacks. Rights that cannot be granted are left out. */
@@ -280,6 +283,7 @@ public final class OperationTracker extends SparkListener {
     private final Set<String> reads = new TreeSet<>();
     private final Set<String> writes = new TreeSet<>();
     private final Set<RequiredRight> missing = new LinkedHashSet<>();
+    private final LatestProgress streams = new LatestProgress();
     private LockWaitScope wait;
 
     /** The sequence number of this operation's latest change. */
@@ -349,6 +353,7 @@ public final class OperationTracker extends SparkListener {
           wait == null ? null : wait.report(),
           List.copyOf(reads),
           List.copyOf(writes),
+          streams.toList(),
           missing.stream().map(RequiredRight::toMessage).toList());
     }
   }
