@@ -224,7 +224,7 @@ impl BatchService {
         let usage = report.usage.map(Into::into).or(batch.usage);
         let (reads, writes) = (first_names(&report.reads), first_names(&report.writes));
         let has_new_tables = reads.len() > batch.reads.len() || writes.len() > batch.writes.len();
-        let streams = StreamProgress::bounded(&report.streams);
+        let streams = with_earlier_progress(&report.streams, &batch.streams);
         let has_progress = !streams.is_empty() && streams != batch.streams;
         if driver == known
             && !has_progress
@@ -359,6 +359,28 @@ fn first_names(names: &[String]) -> Vec<String> {
         bytes <= MAX_TABLE_BYTES
     });
     fitting.cloned().collect()
+}
+
+/// The reported streams. One that starts again after a failure keeps its earlier progress until it has made some.
+/// Otherwise a query that fails at each start would never count as stalled.
+fn with_earlier_progress(
+    reported: &[StreamProgress],
+    known: &[StreamProgress],
+) -> Vec<StreamProgress> {
+    let mut streams = StreamProgress::bounded(reported);
+    for new in streams
+        .iter_mut()
+        .filter(|it| it.batch_id < 0 && it.lag_ms.is_none())
+    {
+        if let Some(earlier) = known
+            .iter()
+            .find(|it| it.name == new.name && !it.is_stopped)
+        {
+            new.batch_id = earlier.batch_id;
+            new.last_progress_at_ms = earlier.last_progress_at_ms;
+        }
+    }
+    streams
 }
 
 /// Escapes a file name for the path of a URL.
@@ -511,6 +533,19 @@ mod tests {
             let wanted = ServiceError::invalid(field, "8193 bytes", "at most 8192 bytes");
             assert_eq!(checked, Err(wanted));
         }
+    }
+
+    #[test]
+    fn the_restart_of_a_stream_is_no_progress() {
+        let at = |batch_id, last_progress_at_ms| {
+            [StreamProgress {
+                batch_id,
+                last_progress_at_ms,
+                ..StreamProgress::default()
+            }]
+        };
+        assert_eq!(with_earlier_progress(&at(-1, 9), &at(4, 5)), at(4, 5));
+        assert_eq!(with_earlier_progress(&at(5, 9), &at(4, 5)), at(5, 9));
     }
 
     #[test]

@@ -201,13 +201,20 @@ impl BackgroundService {
 /// Whether the report has only locks of checkpoints, which were just renewed. They last for months, and each query of
 /// their server would otherwise cost a commit.
 fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64) -> bool {
+    // No `..` here: a new field of the report may need a commit.
+    let LockReport {
+        locks,
+        process: _,
+        sequence: _,
+        known_version: _,
+    } = report;
     let tickets = known.locks.iter().map(|it| it.ticket);
     now_ms.saturating_sub(known.heard_at_ms) < MIN_RENEWAL_MS
         && known
             .locks
             .iter()
             .all(|it| it.is_of_checkpoint() && it.is_publishing)
-        && tickets.eq(report.locks.iter().map(|it| it.ticket))
+        && tickets.eq(locks.iter().map(|it| it.ticket))
 }
 
 /// Replaces each changed folder with a long name by one above it. The new version of that folder covers it.

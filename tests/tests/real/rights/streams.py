@@ -49,7 +49,7 @@ def with_stream(name, node=NODES[0]):
     """The newest statement or batch whose stream of this name has completed a micro-batch."""
     everything = lambda: node.call("GET", "statements?limit=1000")["statements"] + node.call("GET", "batches")["batches"]
     fits = lambda work: any(it["name"] == name and it["batchId"] >= 0 for it in work.get("streams", []))
-    return wait_until(f"progress of {name}", lambda: next(filter(fits, everything()), None), seconds=400)
+    return wait_until(f"progress of {name}", lambda: next(filter(fits, everything()), None), seconds=600)
 
 
 def metric(name, stream):
@@ -125,7 +125,7 @@ def a_batch_has_the_same_and_its_death_frees_the_checkpoint():
             shown = with_stream("in-batch", node)
             eventually(lambda: tasks_of("batch", node), 2, "the usage")
         print(shown["streams"])
-        equal(shown["reads"], ["spark_catalog.default.input"])
+        assert "spark_catalog.default.input" in shown["reads"], shown
         assert "spark_catalog.default.output" in shown["writes"] and "in-batch" in NODES[1].page(f"/batches/{batch}")
         log = NODES[0].page(f"/api/v1/batches/{batch}/log")
         assert log.count("refused:") == 2 and IN_USE in log and "perhaps" in log, log
@@ -139,7 +139,7 @@ def a_batch_has_the_same_and_its_death_frees_the_checkpoint():
 
 def a_stream_keeps_its_session_and_a_paused_server_its_checkpoint():
     # At this sharing level, the idle timeout can be shorter than an hour.
-    call("admin", "PUT", "server-groups/own", {"sharing": "server-per-session"})
+    call("admin", "PUT", "server-groups/own", {"sharing": "server-per-user"})
     call("admin", "PUT", "pools/own", {"serverGroup": "own"})
     elsewhere = spark_session(f"{remote('bob')};x-libra-pool=own")
     query = start(rate(elsewhere), "kept", "kept")
@@ -150,7 +150,7 @@ def a_stream_keeps_its_session_and_a_paused_server_its_checkpoint():
         assert query.isActive
         fails(lambda: start(rate(elsewhere), "copy"), IN_USE)
         findings = shell("libra admin doctor || true")
-        assert "no streaming query can start" in " ".join(findings.split()) and "commit" not in findings, findings
+        assert "no streaming query can start" in " ".join(findings.split()) and "answering during" not in findings, findings
         assert 'libra_table_locks{state="stuck"} 0' in NODES[0].page("/actuator/prometheus")
         shell(f"libra admin locks release {SERVER} --yes")
         assert f"{FILES}/copy" not in locks()

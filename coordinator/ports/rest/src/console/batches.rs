@@ -105,7 +105,7 @@ pub(super) async fn show(BatchPath(id): BatchPath, visit: Visit) -> Result<Respo
         .batches
         .batch(caller, id, tokio::time::Instant::now())
         .await?;
-    let streams = streams::section(&batch.streams, batch.state().has_ended());
+    let streams = streams::section(&visit, &batch.batch_id, &batch.streams).await?;
     let may_change = caller.owns(&batch.user);
     let log = if may_change {
         Some(

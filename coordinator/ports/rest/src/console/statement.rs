@@ -92,7 +92,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         @if let Some(sentence) = written_after_failure(record) { p #written { b { (sentence) } } }
         @if let Some(error) = &record.error { (failure(error)) }
         (missing_of(&visit, record).await)
-        (streams::section(&record.streams, record.state().has_ended()))
+        (streams::section(&visit, &view.job_id, &view.streams).await?)
         @if view.reused.is_some() {
             p #reuse {
                 "Spark did not run this query. It got the result of "
