@@ -3,7 +3,7 @@
 //! Spark cannot call Libra. So the leader keeps one call open to each server. The call brings the answer to the server's
 //! last report, and returns with the next one.
 //!
-//! **Invariant:** a lock under which its owner publishes is freed here only when the owner has certainly ended.
+//! **Invariant:** a lock with a commit grant is freed here only when the owner has certainly ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -156,7 +156,9 @@ async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Opti
         } else {
             LOCK_TIMEOUT
         };
-        if is_gone {
+        if is_gone && !owner.locks.is_empty() {
+            service.record_death(&owner, "the program of its batch has ended").await.ok()?;
+        } else if is_gone {
             service.free_locks(&owner, None).await.ok()?;
         } else if since.elapsed() > timeout
             && owner.locks.iter().any(|it| is_dead || !it.is_publishing)

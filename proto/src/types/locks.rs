@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::{LockState, TableLock};
 use crate::registry::{Lock, WriteRequest};
 
-/// A process that is silent for this long loses the locks under which it does not publish.
+/// A process that is silent for this long loses the locks without a commit grant.
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The locks that a Spark process holds or wants.

@@ -141,11 +141,15 @@ impl Registry {
 
     /// The commits that a process has begun, which are abandoned if it is dead.
     ///
-    /// Some statements announce their changes long before they commit. So an operation counts only if it also publishes
-    /// under a lock with a name.
+    /// Some statements announce their changes long before they commit. So an operation counts only if it also has a grant
+    /// for a lock with a name.
     pub fn open_commits(&self, owner: &LockOwner) -> Vec<AbandonedCommit> {
         let mut by_operation: BTreeMap<&str, Vec<&Lock>> = BTreeMap::new();
-        for lock in owner.locks.iter().filter(|it| it.is_publishing) {
+        for lock in owner
+            .locks
+            .iter()
+            .filter(|it| it.is_publishing && !it.is_of_checkpoint())
+        {
             by_operation.entry(&lock.operation).or_default().push(lock);
         }
         let commit = |locks: Vec<&Lock>| {

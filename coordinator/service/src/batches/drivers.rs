@@ -12,7 +12,7 @@ use libra_api::{
 };
 use libra_proto::registry::{
     AdmitDriver, BatchDriver, BatchRecord, BatchState, EndBatch, LockOwner, RejectionCode,
-    StatementError, UpdateBatch, applied, command,
+    StatementError, StreamProgress, UpdateBatch, applied, command,
 };
 use libra_proto::secrets;
 use libra_proto::text::hex;
@@ -261,7 +261,14 @@ impl BatchService {
             first_names(&report.writes, &batch.writes),
         );
         let has_new_tables = reads.len() > batch.reads.len() || writes.len() > batch.writes.len();
-        if driver == known && usage == batch.usage && !has_new_node && !has_new_tables {
+        let streams = with_earlier_progress(&report.streams, &batch.streams);
+        let has_progress = !streams.is_empty() && streams != batch.streams;
+        if driver == known
+            && !has_progress
+            && usage == batch.usage
+            && !has_new_node
+            && !has_new_tables
+        {
             return Ok(Arc::clone(batch));
         }
         let update = command::Kind::UpdateBatch(UpdateBatch {
@@ -269,6 +276,7 @@ impl BatchService {
             driver: Some(driver),
             log_nodes: if has_new_node { wanted } else { Vec::new() },
             usage,
+            streams,
             reads: if has_new_tables { reads } else { Vec::new() },
             writes: if has_new_tables { writes } else { Vec::new() },
         });
@@ -395,6 +403,28 @@ fn first_names(reported: &[String], known: &[String]) -> Vec<String> {
     fitting.cloned().collect()
 }
 
+/// The reported streams. One that starts again after a failure keeps its earlier progress until it has made some.
+/// Otherwise a query that fails at each start would never count as stalled.
+fn with_earlier_progress(
+    reported: &[StreamProgress],
+    known: &[StreamProgress],
+) -> Vec<StreamProgress> {
+    let mut streams = StreamProgress::bounded(reported);
+    for new in streams
+        .iter_mut()
+        .filter(|it| it.batch_id < 0 && it.lag_ms.is_none())
+    {
+        if let Some(earlier) = known
+            .iter()
+            .find(|it| it.name == new.name && !it.is_stopped)
+        {
+            new.batch_id = earlier.batch_id;
+            new.last_progress_at_ms = earlier.last_progress_at_ms;
+        }
+    }
+    streams
+}
+
 /// Escapes a file name for the path of a URL.
 fn url_segment(name: &str) -> String {
     let mut segment = String::new();
@@ -503,6 +533,7 @@ mod tests {
             usage: None,
             reads: Vec::new(),
             writes: Vec::new(),
+            streams: Vec::new(),
             protocol: PLUGIN_PROTOCOL,
         }
     }
@@ -549,6 +580,19 @@ mod tests {
             let wanted = ServiceError::invalid(field, "8193 bytes", "at most 8192 bytes");
             assert_eq!(checked, Err(wanted));
         }
+    }
+
+    #[test]
+    fn the_restart_of_a_stream_is_no_progress() {
+        let at = |batch_id, last_progress_at_ms| {
+            [StreamProgress {
+                batch_id,
+                last_progress_at_ms,
+                ..StreamProgress::default()
+            }]
+        };
+        assert_eq!(with_earlier_progress(&at(-1, 9), &at(4, 5)), at(4, 5));
+        assert_eq!(with_earlier_progress(&at(5, 9), &at(4, 5)), at(5, 9));
     }
 
     #[test]

@@ -15,6 +15,8 @@ use crate::{BackgroundService, Caller, ServerService, ServiceError};
 
 /// The registry keeps the names of changed folders for a long time.
 const MAX_FOLDER_BYTES: usize = 512;
+/// Minimum time between two commits that only renew the locks of checkpoints, in ms.
+const MIN_RENEWAL_MS: u64 = 2_000;
 
 impl ServerService {
     /// Commits the locks of a report. The answer has all changes that were committed before the report was made.
@@ -26,16 +28,15 @@ impl ServerService {
         report: &LockReport,
     ) -> Result<LockAnswer, ServiceError> {
         self.core.read_index(caller).await?;
+        let now_ms = self.core.now_ms();
         // Readers only ask for versions, and waiters repeat their reports. Neither needs a commit.
         let has_news = self
             .core
             .view(|registry| match registry.lock_owner(&owner.process) {
                 Some(known) if known.sequence >= report.sequence => false,
-                known => {
-                    !report.locks.is_empty()
-                        || !report.writes.is_empty()
-                        || known.is_some_and(|it| !it.locks.is_empty())
-                }
+_ if !report.writes.is_empty() => true,
+                Some(known) if only_repeats_checkpoints(known, report, now_ms) => false,
+                known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
             });
         let process = owner.process.clone();
         if has_news {
@@ -78,7 +79,7 @@ impl ServerService {
         })
     }
 
-    /// Says which locks of a server stay although it is removed. `None` if it publishes under none.
+    /// Says which locks of a server stay although it is removed. `None` if none has a commit grant.
     pub(crate) fn warning_about_locks(&self, server: &str) -> Option<String> {
         let names: BTreeSet<String> = self.core.view(|registry| {
             let held = registry
@@ -90,7 +91,7 @@ impl ServerService {
         });
         (!names.is_empty()).then(|| {
             format!(
-                "{server} is in a commit, and still locks {}. If its process has ended, free them: libra admin locks release {server}",
+                "{server} is in a commit or runs a stream, and still locks {}. If its process has ended, free them: libra admin locks release {server}",
                 Vec::from_iter(names).join(", ")
             )
         })
@@ -193,7 +194,7 @@ impl BackgroundService {
         Ok(())
     }
 
-    /// Frees the locks of a process that has ended. With `silent_since`, only those under which it does not publish.
+    /// Frees the locks of a process that has ended. With `silent_since`, only those without a commit grant.
     ///
     /// # Errors
     /// When there is no leader.
@@ -225,6 +226,18 @@ impl BackgroundService {
             );
         }
     }
+}
+
+/// Whether the report has only locks of checkpoints, which were just renewed. They last for months, and each query of
+/// their server would otherwise cost a commit.
+fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64) -> bool {
+    let tickets = known.locks.iter().map(|it| it.ticket);
+    now_ms.saturating_sub(known.heard_at_ms) < MIN_RENEWAL_MS
+        && known
+            .locks
+            .iter()
+            .all(|it| it.is_of_checkpoint() && it.is_publishing)
+        && tickets.eq(report.locks.iter().map(|it| it.ticket))
 }
 
 /// Replaces each changed folder with a long name by one above it. The new version of that folder covers it.
@@ -262,6 +275,7 @@ fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
 fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64>) -> TableLock {
     let state = match registry.locks_before(lock).next() {
         Some(_) => LockState::Waiting,
+        None if lock.is_publishing && lock.is_of_checkpoint() => LockState::Streaming,
         None if lock.is_publishing => LockState::Publishing,
         None => LockState::Held,
     };

@@ -1,6 +1,6 @@
 //! Changes the locks of tables and the versions of their folders.
 //!
-//! **Invariant:** silence never frees a lock under which its owner publishes. Every end of a lock raises the versions
+//! **Invariant:** silence never frees a lock with a commit grant. Every end of a lock raises the versions
 //! of the folders that it has changed.
 
 use libra_proto::registry::{

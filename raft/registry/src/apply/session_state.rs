@@ -10,9 +10,9 @@ use libra_proto::registry::{
     NoteSessionState, RejectionCode, ResetSession, SessionRecord, SessionState, SessionStateChange,
     SessionStateRecord, StatementRecord, StatementSource,
 };
-use libra_proto::types::{ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
+use libra_proto::types::{CACHE_OBJECT, ErrorClass, JobId, LOST_OBJECT, MAX_SESSION_STATE_BYTES};
 use prost::Message as _;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use super::ends::End;
 use super::limits::Need;
@@ -281,14 +281,14 @@ impl Step<'_> {
         else {
             return self.end_left_behind(id, reason, is_lost);
         };
-        let (server, last_change) = (session.server.clone(), self.last_state_change(id));
+        let (server, fingerprint) = (session.server.clone(), self.state_fingerprint(id));
         let mut queries = self.active_jobs(id);
         queries.retain(|job| {
             self.statement(*job).is_ok_and(|it| {
                 it.left_behind_in.is_some()
                     && is_lost(it)
                     && (it.is_recoverable()
-                        || (may_run_again(it) && it.state_at_start == Some(last_change)))
+                        || (may_run_again(it) && it.state_at_start == Some(fingerprint)))
             })
         });
         for job in &queries {
@@ -313,10 +313,16 @@ impl Step<'_> {
         has_changed
     }
 
-    /// The number of the last change of the session's state.
-    pub(super) fn last_state_change(&self, id: &str) -> u64 {
-        let state = self.registry.records.session_states.get(id);
-        state.map_or(0, |it| it.last)
+    /// A hash of the session's state. It leaves out caches: they are not restored, and change the meaning of no statement.
+    pub(super) fn state_fingerprint(&self, id: &str) -> u64 {
+        match self.registry.records.session_states.get(id) {
+            None => 0,
+            Some(state) if state.too_large => state.last,
+            Some(state) => {
+                let objects = state.objects.iter().filter(|it| it.kind != CACHE_OBJECT);
+                objects.fold(0, |hash, it| xxh3_64_with_seed(&it.number.to_be_bytes(), hash))
+            }
+        }
     }
 
     /// Ends the statements that the session has left behind on other Spark servers, if `is_lost` selects them. Returns

@@ -40,10 +40,10 @@ impl Step<'_> {
         if self.end_if_session_differs(job) {
             return false;
         }
-        let (now, last_change) = (self.now, self.last_state_change(&id));
+        let (now, fingerprint) = (self.now, self.state_fingerprint(&id));
         self.registry.update_statement(job, |statement| {
             statement.attempts = 1 + u32::from(statement.has_run_again);
-            statement.state_at_start = Some(last_change);
+            statement.state_at_start = Some(fingerprint);
             statement.set_state(StatementState::Running);
             statement.waits_again = false;
             statement.started_at_ms = now;

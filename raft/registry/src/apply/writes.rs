@@ -129,7 +129,7 @@ impl Step<'_> {
             it.session_id == *id && it.write.is_none() && holds_slot(it) && changes_session()
         });
         let is_same = self.session(id).is_ok_and(|it| it.keeps_state)
-            && statement.state_at_start == Some(self.last_state_change(id))
+            && statement.state_at_start == Some(self.state_fingerprint(id))
             && !may_be_changing;
         if !is_same {
             let reason = "the schema, settings or temporary objects of its session may have changed since it began";

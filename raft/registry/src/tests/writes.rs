@@ -3,7 +3,7 @@
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::resolve_write::Outcome;
 use libra_proto::registry::*;
-use libra_proto::types::LockReport;
+use libra_proto::types::{CACHE_OBJECT, LockReport};
 
 use super::bench::*;
 use super::locks::lock;
@@ -150,6 +150,12 @@ fn attack_5_no_grant_counts_only_for_a_guarded_write() {
 
 #[test]
 fn attack_8_a_write_runs_again_only_with_the_same_session_state() {
+    let (mut cached, mut cache) = (guarded(None), change(0, &[], &[1]));
+    CACHE_OBJECT.clone_into(&mut cache.objects[0].kind);
+    cached.done(note(cache));
+    cached.loses_server();
+    assert!(cached.starts_again());
+
     let mut changed = guarded(None);
     changed.done(note(change(0, &[], &[1])));
     changed.loses_server();

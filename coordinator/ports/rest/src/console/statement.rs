@@ -32,6 +32,7 @@ use super::profile;
 use super::query::statements_with;
 use super::rights::{missing_of, table_path};
 use super::sessions::spark_page;
+use super::streams;
 use super::usage::consumed;
 use crate::Api;
 use crate::extract::StatementPath;
@@ -93,6 +94,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         @if record.attempts > 1 { p #attempts { "Its first Spark server was lost. This is the second attempt." } }
         @if record.recovered { p #recovered { "Its Spark server was lost. Libra has found the commit in the table's log." } }
         (missing_of(&visit, record).await)
+        (streams::section(&visit, &view.job_id, &view.streams).await?)
         @if view.reused.is_some() {
             p #reuse {
                 "Spark did not run this query. It got the result of "
