@@ -492,7 +492,7 @@ tests:
       - {series: 'libra_results_under_replicated{job="libra",instance="a"}', values: '0x480'}
       - {series: 'libra_results_copies_repaired_total{job="libra",instance="a",outcome="failed"}', values: '0x480'}
       - {series: 'libra_table_locks{job="libra",instance="a",state="stuck"}', values: '0x400'}
-      - {series: 'libra_table_locks{job="libra",instance="a",state="publishing"}', values: '2x400'}
+      - {series: 'libra_table_locks{job="libra",instance="a",state="granted"}', values: '2x400'}
       - {series: 'libra_stream_stalled_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '30x400'}
       - {series: 'libra_stream_lag_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '60x400'}
       - {series: 'libra_stream_recent_failures{job="libra",instance="a",pool="etl",stream="orders"}', values: '0x400'}

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use libra_proto::admin::PromiseState;
-use libra_proto::types::{CommitLookup, CommitQuery, LockAnswer, LockReport};
 use libra_proto::registry::{ReuseReport, StatementAccess, StreamProgress};
+use libra_proto::types::{CommitLookup, CommitQuery, LockAnswer, LockReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;

@@ -408,7 +408,7 @@ mod tests {
         let bare = Statement::of(&StatementRecord::default(), NodeId(3));
         assert_eq!(
             names(&bare),
-            "code jobId kind operationId ownerNodeId pool sessionId source state submittedAt user"
+            "attempts code jobId kind operationId ownerNodeId pool sessionId source state submittedAt user"
         );
         let full = Statement {
             spark_busy: Some(true),

@@ -157,11 +157,13 @@ async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Opti
             LOCK_TIMEOUT
         };
         if is_gone && !owner.locks.is_empty() {
-            service.record_death(&owner, "the program of its batch has ended").await.ok()?;
+            service
+                .record_death(&owner, "the program of its batch has ended")
+                .await
+                .ok()?;
         } else if is_gone {
             service.free_locks(&owner, None).await.ok()?;
-        } else if since.elapsed() > timeout
-            && owner.locks.iter().any(|it| is_dead || !it.is_publishing)
+        } else if since.elapsed() > timeout && owner.locks.iter().any(|it| is_dead || !it.has_grant)
         {
             service
                 .free_locks(&owner, Some(owner.sequence))

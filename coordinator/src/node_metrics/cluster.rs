@@ -124,14 +124,14 @@ fn collect_locks(scrape: &mut Scrape, service: &BackgroundService) {
         _ if lock.is_stuck() => "stuck",
         LockState::Waiting | LockState::Unspecified => "waiting",
         LockState::Held => "held",
-        LockState::Publishing => "publishing",
+        LockState::Granted => "granted",
         LockState::Streaming => "streaming",
     });
-    for state in ["waiting", "held", "publishing", "streaming", "stuck"] {
+    for state in ["waiting", "held", "granted", "streaming", "stuck"] {
         scrape
             .gauge(
                 "libra_table_locks",
-                "Locks of tables in the whole cluster by state: waiting, held, publishing, streaming, stuck",
+                "Locks of tables in the whole cluster by state: waiting, held, granted, streaming, stuck",
             )
             .label("state", state)
             .set(states.clone().filter(|it| *it == state).count() as u64);

@@ -75,6 +75,6 @@ pub struct AbandonedCommit {
 impl TableLock {
     /// Whether the owner has stopped answering during a commit. No timeout frees such a lock.
     pub fn is_stuck(&self) -> bool {
-        self.owner_is_silent && self.state() == LockState::Publishing
+        self.owner_is_silent && self.state() == LockState::Granted
     }
 }

@@ -130,7 +130,7 @@ impl Registry {
         let blocks_table = owner
             .locks
             .iter()
-            .any(|it| it.is_publishing && !it.name.is_empty());
+            .any(|it| it.has_grant && !it.name.is_empty());
         owner.death.is_none() && (blocks_table || self.has_open_grant(owner))
     }
 
@@ -148,7 +148,7 @@ impl Registry {
         for lock in owner
             .locks
             .iter()
-            .filter(|it| it.is_publishing && !it.is_of_checkpoint())
+            .filter(|it| it.has_grant && !it.is_of_checkpoint())
         {
             by_operation.entry(&lock.operation).or_default().push(lock);
         }

@@ -27,6 +27,9 @@ pub struct Spark {
     /// Never empty.
     #[key(default = r#"["sc://127.0.0.1:15002"]"#, list = remotes)]
     pub remote: Vec<Remote>,
+    /// Program that gets the host of a silent Spark server and makes sure that it is off; exit code 0 is proof of death.
+    #[key(one = some(local_file))]
+    pub fence_command: Option<PathBuf>,
     /// FAIR or FIFO between pools.
     ///
     /// Never unspecified.
@@ -35,9 +38,6 @@ pub struct Spark {
     /// File with pools in Spark's format, such as fairscheduler.xml; a missing file is an error.
     #[key(name = "config.spark.scheduler.allocation.file", one = some(local_file))]
     pub allocation_file: Option<PathBuf>,
-    /// Program that gets the host of a silent Spark server and makes sure that it is off; exit code 0 is proof of death.
-    #[key(one = some(local_file))]
-    pub fence_command: Option<PathBuf>,
     /// Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
     #[key(name = "config", default = "{}", map = insert_setting)]
     pub conf: BTreeMap<String, String>,

@@ -34,7 +34,7 @@ impl ServerService {
             .core
             .view(|registry| match registry.lock_owner(&owner.process) {
                 Some(known) if known.sequence >= report.sequence => false,
-_ if !report.writes.is_empty() => true,
+                _ if !report.writes.is_empty() => true,
                 Some(known) if only_repeats_checkpoints(known, report, now_ms) => false,
                 known => !report.locks.is_empty() || known.is_some_and(|it| !it.locks.is_empty()),
             });
@@ -84,7 +84,7 @@ _ if !report.writes.is_empty() => true,
         let names: BTreeSet<String> = self.core.view(|registry| {
             let held = registry
                 .locks()
-                .filter(|(owner, lock)| owner.server == server && lock.is_publishing);
+                .filter(|(owner, lock)| owner.server == server && lock.has_grant);
             held.map(|(_, lock)| lock.name.clone())
                 .filter(|it| !it.is_empty())
                 .collect()
@@ -236,7 +236,7 @@ fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64)
         && known
             .locks
             .iter()
-            .all(|it| it.is_of_checkpoint() && it.is_publishing)
+            .all(|it| it.is_of_checkpoint() && it.has_grant)
         && tickets.eq(report.locks.iter().map(|it| it.ticket))
 }
 
@@ -275,8 +275,8 @@ fn is_silent(owner: &LockOwner, now_ms: u64) -> bool {
 fn shown(registry: &Registry, owner: &LockOwner, lock: &Lock, now_ms: Option<u64>) -> TableLock {
     let state = match registry.locks_before(lock).next() {
         Some(_) => LockState::Waiting,
-        None if lock.is_publishing && lock.is_of_checkpoint() => LockState::Streaming,
-        None if lock.is_publishing => LockState::Publishing,
+        None if lock.has_grant && lock.is_of_checkpoint() => LockState::Streaming,
+        None if lock.has_grant => LockState::Granted,
         None => LockState::Held,
     };
     let job = (lock.job != 0).then_some(JobId(lock.job));

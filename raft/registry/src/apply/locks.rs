@@ -74,7 +74,7 @@ impl Step<'_> {
             let is_same = |it: &Lock| it.id == lock.id && [0, it.ticket].contains(&lock.ticket);
             if let Some(position) = before.iter().position(is_same) {
                 let mut known = before.swap_remove(position);
-                known.is_publishing |= lock.is_publishing && !refused.contains(&&lock.attempt);
+                known.has_grant |= lock.has_grant && !refused.contains(&&lock.attempt);
                 locks.push(known);
             } else if lock.ticket == 0 {
                 versions.last_ticket += 1;
@@ -176,7 +176,7 @@ impl Step<'_> {
             .map(|it| it.attempt.clone())
             .collect();
         self.take_locks(process, |it| {
-            !it.is_publishing || !(stays(it) || open.contains(&it.attempt))
+            !it.has_grant || !(stays(it) || open.contains(&it.attempt))
         });
     }
 
@@ -187,7 +187,7 @@ impl Step<'_> {
         let is_dead = owner.is_some_and(|it| it.death.is_some());
         self.take_locks(&write.process, |it| {
             // Without a grant, an attempt can still be deleting the leftovers of a dead writer.
-            let is_unused = !write.has_grant && (!it.is_publishing || it.name.is_empty());
+            let is_unused = !write.has_grant && (!it.has_grant || it.name.is_empty());
             it.attempt == write.attempt
                 && (is_unused || (is_dead && (is_decided || !is_on_remote_commit_file(it))))
         });
@@ -212,7 +212,7 @@ impl Step<'_> {
         let freed: Vec<Lock> = match (command.silent_since, owners.get_mut(&command.process)) {
             (None, _) => owners.remove(&command.process).unwrap_or_default().locks,
             (Some(sequence), Some(owner)) if owner.sequence == sequence => {
-                owner.locks.extract_if(.., |it| !it.is_publishing).collect()
+                owner.locks.extract_if(.., |it| !it.has_grant).collect()
             }
             (Some(_), _) => Vec::new(),
         };

@@ -320,7 +320,9 @@ impl Step<'_> {
             Some(state) if state.too_large => state.last,
             Some(state) => {
                 let objects = state.objects.iter().filter(|it| it.kind != CACHE_OBJECT);
-                objects.fold(0, |hash, it| xxh3_64_with_seed(&it.number.to_be_bytes(), hash))
+                objects.fold(0, |hash, it| {
+                    xxh3_64_with_seed(&it.number.to_be_bytes(), hash)
+                })
             }
         }
     }

@@ -24,9 +24,9 @@ pub(super) fn lock(name: &str, is_exclusive: bool) -> Lock {
 }
 
 /// The first lock of the registry, when its owner asks to publish.
-fn publishing() -> Lock {
+fn granted() -> Lock {
     Lock {
-        is_publishing: true,
+        has_grant: true,
         ticket: 1,
         ..lock("t", true)
     }
@@ -34,7 +34,7 @@ fn publishing() -> Lock {
 
 fn change(folders: Vec<String>) -> Lock {
     Lock {
-        is_publishing: true,
+        has_grant: true,
         changes: folders,
         ..Lock::default()
     }
@@ -77,7 +77,7 @@ fn waits_for(bench: &Bench, process: &str) -> String {
 #[test]
 fn a_silent_stream_keeps_its_checkpoint_and_leaves_no_table_half_written() {
     let checkpoint = |folder| Lock {
-        is_publishing: true,
+        has_grant: true,
         ..lock(&format!("checkpoint file://{folder}"), true)
     };
     let mut bench = bench();
@@ -129,11 +129,11 @@ fn nobody_overtakes_a_waiter_and_late_reports_change_nothing() {
 }
 
 #[test]
-fn a_paused_owner_keeps_its_lock_once_it_publishes() {
+fn a_paused_owner_keeps_its_lock_once_it_has_a_grant() {
     let mut bench = bench();
     bench.done(sync("a", 1, [lock("t", true)]));
     bench.done(sync("b", 1, [lock("t", true)]));
-    bench.done(sync("a", 2, [publishing()]));
+    bench.done(sync("a", 2, [granted()]));
     assert!(!bench.changed(free("a", Some(2))));
     assert_eq!(waits_for(&bench, "b"), "a");
     assert!(bench.changed(free("a", None)));
@@ -151,7 +151,7 @@ fn an_owner_that_has_lost_its_lock_cannot_publish() {
     assert!(bench.changed(free("a", Some(2))));
     // It asks once more, before it reads the answer that gave it the first ticket.
     bench.done(sync("a", 3, [lock("t", true)]));
-    bench.done(sync("a", 4, [publishing()]));
+    bench.done(sync("a", 4, [granted()]));
     assert_eq!(answer(&bench, "a").locks, []);
 }
 
@@ -184,7 +184,7 @@ fn a_forgotten_folder_never_gets_an_earlier_version() {
 fn the_lock_on_a_commit_file_in_an_object_store_outlasts_the_death_of_its_owner() {
     let mut bench = bench();
     let locks = ["s3a://b/t/_delta_log/1.json", "s3a://b/u/"].map(|name| Lock {
-        is_publishing: true,
+        has_grant: true,
         ..lock(name, true)
     });
     bench.done(sync("a", 1, locks));
@@ -223,7 +223,7 @@ fn an_open_commit_names_its_statement_after_the_statement_has_ended() {
     ));
     assert_eq!(commits(&bench), []);
 
-    bench.done(sync("a", 2, [of_statement(1, publishing()), announced]));
+    bench.done(sync("a", 2, [of_statement(1, granted()), announced]));
     bench.done(Kind::Finish(Finish {
         error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
         ..finish(statement.job, 1, StatementState::Failed)

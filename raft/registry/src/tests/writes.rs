@@ -49,7 +49,7 @@ impl Bench {
             sequence: known.map_or(1, |it| it.sequence + 1),
             locks: vec![Lock {
                 attempt: attempt.to_owned(),
-                is_publishing: receipt.is_some(),
+                has_grant: receipt.is_some(),
                 ticket: known.map_or(0, |it| it.locks.first().map_or(1, |it| it.ticket)),
                 ..lock("s3a://b/t/", true)
             }],

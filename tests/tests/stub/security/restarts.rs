@@ -80,7 +80,7 @@ impl Driver {
         let lock = libra_proto::registry::Lock {
             name: "t".to_owned(),
             is_exclusive: true,
-            is_publishing: true,
+            has_grant: true,
             ..Default::default()
         };
         let report = json!(LockReport {

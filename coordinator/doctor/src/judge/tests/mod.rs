@@ -240,7 +240,7 @@ fn the_advice_for_a_stuck_lock_fits_its_owner() {
             owner: owner.to_owned(),
             owner_location: location.to_owned(),
             owner_is_silent: true,
-            state: LockState::Publishing.into(),
+            state: LockState::Granted.into(),
             ..TableLock::default()
         });
         let next = judge(&facts).remove(0).next;

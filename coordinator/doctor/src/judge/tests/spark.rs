@@ -33,7 +33,7 @@ pub(super) const ROWS: &[Row] = &[
             facts.locks.extend(["a", "b"].map(|owner| TableLock {
                 owner: owner.to_owned(),
                 owner_is_silent: owner == "b",
-                state: LockState::Publishing.into(),
+                state: LockState::Granted.into(),
                 ..TableLock::default()
             }));
         },

@@ -30,7 +30,7 @@ fn row(lock: &TableLock, may_release: bool) -> Markup {
         _ if lock.is_stuck() => "stuck",
         LockState::Waiting | LockState::Unspecified => "waiting",
         LockState::Held => "held",
-        LockState::Publishing => "publishing",
+        LockState::Granted => "granted",
         LockState::Streaming => "streaming",
     };
     html! {

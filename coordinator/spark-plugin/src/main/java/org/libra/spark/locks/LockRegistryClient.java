@@ -189,9 +189,9 @@ public final class LockRegistryClient {
    */
   public synchronized void awaitGrant(List<Lock> held, String receipt)
       throws IOException, InterruptedException {
-    List<Lock> asking = held.stream().filter(it -> !it.isPublishing).toList();
+    List<Lock> asking = held.stream().filter(it -> !it.hasGrant).toList();
     for (Lock lock : asking) {
-      lock.isPublishing = true;
+      lock.hasGrant = true;
       lock.changedIn = nextSequence();
     }
     if (receipt != null) {
@@ -204,7 +204,7 @@ public final class LockRegistryClient {
         writes.remove(request);
       }
       if (refusedGrants.remove(request)) {
-        asking.forEach(lock -> lock.isPublishing = false);
+        asking.forEach(lock -> lock.hasGrant = false);
         throw Errors.raise(
             "LIBRA_SERVER_LOST", "08006", "Libra has given this attempt up, so it may not commit.");
       }
@@ -238,7 +238,7 @@ public final class LockRegistryClient {
     private final String name;
     private final boolean isExclusive;
     private final List<String> changes;
-    private boolean isPublishing;
+    private boolean hasGrant;
     private long ticket;
 
     /** The sequence number of this lock's last change. Answers to older reports are ignored. */
@@ -251,13 +251,13 @@ public final class LockRegistryClient {
       this.name = name;
       this.isExclusive = isExclusive;
       this.changes = changes;
-      isPublishing = !changes.isEmpty();
+      hasGrant = !changes.isEmpty();
       locks.add(this);
     }
 
     private LockMessages.RequestedLock toMessage() {
       return new LockMessages.RequestedLock(
-          id, name, isExclusive, operation, attempt, isPublishing, changes, ticket);
+          id, name, isExclusive, operation, attempt, hasGrant, changes, ticket);
     }
 
     private void update(QueuedLock queued) {

@@ -36,8 +36,7 @@ public final class LockMessages {
    *
    * @param name what is locked. A folder's name ends with a slash. The name is empty if the request
    *     locks nothing and only reports the folders in {@code changes}
-   * @param isPublishing whether the lock holder is about to change files, so the lock must not time
-   *     out
+   * @param hasGrant whether the lock holder is about to change files, so the lock must not time out
    * @param changes the folders that get a new version when the lock is released
    * @param ticket the lock's queue number, once the lock is granted; 0 until then
    */
@@ -47,7 +46,7 @@ public final class LockMessages {
       boolean isExclusive,
       String operation,
       String attempt,
-      boolean isPublishing,
+      boolean hasGrant,
       List<String> changes,
       long ticket) {}
 

@@ -56,7 +56,7 @@ class LockRegistryClientTest {
               return null;
             });
     new Thread(writer).start();
-    while (!report.locks().get(0).isPublishing()) {
+    while (!report.locks().get(0).hasGrant()) {
       report = client.awaitNextReport(grant);
     }
     assertEquals(7, report.locks().get(0).ticket());
