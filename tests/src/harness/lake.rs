@@ -39,7 +39,6 @@ const FORMAT_SETTINGS: &str = "
 pub struct ObjectStore {
     /// Clients reach the store through this proxy.
     pub proxy: StoreProxy,
-    catalog_port: u16,
     _processes: [GroupProcess; 2],
     dir: TempDir,
 }
@@ -95,8 +94,7 @@ impl ObjectStore {
         shell.ended(READY_WITHIN).await?;
         ensure!(shell.printed()?.contains("ARN"), "{}", shell.tail(20));
         Ok(Self {
-            proxy: StoreProxy::start([minio_port, s3_port]).await?,
-            catalog_port,
+            proxy: StoreProxy::start([minio_port, s3_port, catalog_port]).await?,
             _processes: [minio, process],
             dir,
         })
@@ -175,7 +173,7 @@ impl Lake {
     pub fn spark_settings(&self) -> Vec<(String, String)> {
         let store = self.store.hadoop_settings().into_iter();
         let store = store.map(|(key, value)| (format!("spark.hadoop.{key}"), value));
-        let catalog = format!("http://127.0.0.1:{}", self.store.catalog_port);
+        let catalog = &self.store.proxy.urls[2];
         let formats = FORMAT_SETTINGS.split_whitespace();
         let formats = formats.filter_map(|it| it.split_once('='));
         let formats = formats.chain([("spark.sql.catalog.ice.uri", catalog.as_str())]);

@@ -46,6 +46,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<exclusive_servers::ExclusiveServers>("exclusive-servers"),
     entry::<lake::Lake>("lake"),
     entry::<lost_servers::LostServers>("lost-servers"),
+    entry::<lake::LostWrites>("lost-writes"),
     entry::<mcp::Mcp>("mcp"),
     entry::<preemption::Preemption>("preemption"),
     entry::<cluster::Prove>("prove"),

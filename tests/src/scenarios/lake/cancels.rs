@@ -48,19 +48,21 @@ pub(super) async fn run(
 }
 
 /// The shortest form, for one server: for each table format, cancels one INSERT in a task and one in its commit.
+/// Returns the names of the tables.
 ///
 /// # Errors
 /// If a table does not match the reported state.
-pub async fn cancel_inserts(lake: &Lake, node: &Libra) -> Result<()> {
+pub async fn cancel_inserts(lake: &Lake, node: &Libra) -> Result<Vec<String>> {
     let (user, dice, report) = (
         User::of(node, "ann"),
         &mut Dice::new(seed(), 0),
         &mut Report::default(),
     );
+    let mut tables = Vec::new();
     for format in ["delta", "iceberg"] {
-        Box::pin(stop_writes(lake, &user, format, 1, 2, dice, report)).await?;
+        tables.push(Box::pin(stop_writes(lake, &user, format, 1, 2, dice, report)).await?);
     }
-    report.passed()
+    report.passed().map(|()| tables)
 }
 
 /// Stops `count` writes of the first `kinds` of [`Write::ALL`]. Returns the name of their table.
@@ -154,7 +156,7 @@ async fn stop_writes(
     Ok(table.clone())
 }
 
-fn writes_rows(request: &str) -> bool {
+pub(super) fn writes_rows(request: &str) -> bool {
     request.starts_with("PUT ") && request.ends_with(".parquet")
 }
 

@@ -4,6 +4,7 @@
 
 mod cancels;
 mod locks;
+mod lost_writes;
 mod pairs;
 mod site;
 mod store;
@@ -15,6 +16,8 @@ use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::report::Report;
 pub use cancels::cancel_inserts;
+pub(super) use lost_writes::LostWrites;
+pub use lost_writes::recover_commits;
 use site::Site;
 
 /// Two servers and a batch write tables on s3a: 100 pairs of writes and 100 cancels for each format (short: 4 and 6).
@@ -41,7 +44,7 @@ enum Part {
 
 impl Scenario for Lake {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let site = &mut Site::start().await?;
+        let site = &mut Site::start(&[("spark.libra.lateRequestSeconds", "5")], &[], None).await?;
         let (pairs, cancels) = (options.count(4, 100), options.count(6, 100));
         let dice = &mut Dice::new(options.seed, 0);
         for part in Part::value_variants() {

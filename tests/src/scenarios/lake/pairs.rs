@@ -84,7 +84,9 @@ pub(super) async fn run(
             for error in &errors {
                 let end = match error {
                     _ if error.is_empty() => "succeeded",
-                    _ if victim.is_some() && error.contains(UNKNOWN) => "died with their server",
+                    _ if victim.is_some() && may_be_unknown(error, format) => {
+                        "died with their server"
+                    }
                     _ if may_conflict && CONFLICTS.iter().any(|it| error.contains(it)) => {
                         "refused for a conflict"
                     }
@@ -108,6 +110,11 @@ pub(super) async fn run(
     report.require("kills of coordinators", count / 5);
     report.require("kills of servers", count / 33);
     Ok(())
+}
+
+/// Whether a write may end so after a kill. A commit of a table format has a receipt, so its outcome must be known.
+fn may_be_unknown(error: &str, format: &str) -> bool {
+    error.contains(UNKNOWN) && (format == "parquet" || !error.contains("during the commit"))
 }
 
 /// Runs a statement as this user, or in the batch. Returns its error, or an empty text.

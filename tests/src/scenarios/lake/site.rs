@@ -31,16 +31,29 @@ pub(super) struct Site {
 }
 
 impl Site {
-    pub(super) async fn start() -> Result<Self> {
+    /// Starts it with further settings of Spark and of Libra. The coordinators get the `SAFETY_OFF` that is given.
+    pub(super) async fn start(
+        of_spark: &[(&str, &str)],
+        of_libra: &[(&str, &str)],
+        safety_off: Option<&str>,
+    ) -> Result<Self> {
         let lake = Lake::start().await?;
-        let (first, second) = try_join(lake.spark().start(), lake.spark().start()).await?;
+        let spark = || {
+            of_spark
+                .iter()
+                .fold(lake.spark(), |it, (key, value)| it.conf(key, value))
+        };
+        let (first, second) = try_join(spark().start(), spark().start()).await?;
         let cluster = Cluster::on(&format!("{},{}", first.address(), second.address()));
+        let cluster = of_libra
+            .iter()
+            .fold(cluster, |it, (key, value)| it.set(key, value));
         let mut settings = BTreeMap::from_iter(lake.spark_settings());
         settings.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
         let cluster = (lake.metastore.configure_exclusive_servers(cluster))
             .set("spark.launch.config", json!(settings))
             .set("spark.server-groups.default.sharing", "per-user");
-        let options = ProcessOptions {
+        let mut options = ProcessOptions {
             env: vec![
                 ("SPARK_LOCAL_IP".to_owned(), "127.0.0.1".to_owned()),
                 (
@@ -51,6 +64,9 @@ impl Site {
             quiet: true,
             ..ProcessOptions::default()
         };
+        options
+            .env
+            .extend(safety_off.map(|it| ("SAFETY_OFF".to_owned(), it.to_owned())));
         let cluster = (1..=3).fold(cluster, |it, id| it.process_options(id, options.clone()));
         Ok(Self {
             cluster: cluster.nodes(3).profile(Profile::Patient).start().await?,

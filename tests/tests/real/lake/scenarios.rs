@@ -1,13 +1,35 @@
 //! The short forms of `libra-chaos lake`, and of other scenarios with `--lake`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use libra_tests::dice::seed;
+use libra_tests::scenarios::run;
 
 use crate::compare::passes;
 
 #[tokio::test]
 async fn long_real_commits_on_s3a_are_cheap_and_survive_cancels_races_and_kills() -> Result<()> {
     passes("lake", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_writes_survive_the_loss_of_their_server() -> Result<()> {
+    passes("lost-writes", seed()).await
+}
+
+async fn finds_doubled_rows(options: &str) -> Result<()> {
+    let report = run(&format!("lost-writes --short {options}")).await?;
+    ensure!(report.to_string().contains("has doubled rows"), "{report}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn long_real_lost_writes_are_doubled_without_the_gate() -> Result<()> {
+    finds_doubled_rows("--safety-off write-gate --only ^attack_1_").await
+}
+
+#[tokio::test]
+async fn long_real_a_late_commit_is_doubled_without_the_barrier() -> Result<()> {
+    finds_doubled_rows("--safety-off commit-barrier --only ^attack_15_").await
 }
 
 #[tokio::test]

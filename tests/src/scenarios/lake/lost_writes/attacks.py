@@ -1,0 +1,294 @@
+"""Fixed interleavings that could lose or double a write. Attacks 2, 4 and 18 concern only the registry, and are tested there.
+
+Each case gets the `Loss` that it shares with others. writes.py explains what it yields.
+"""
+
+import contextlib
+import socket
+import threading
+import time
+
+from libra_kit import equal, fetch_json
+from writes import (
+    CANCELLED, COMMIT, CTAS, DATA_FILE, HEALED, INSERT, LOST, MERGE, NOT_WRITTEN, RAN_AGAIN, RECOVERED, ROWS, SETUP, SUCCEEDED,
+    TIME_LIMIT, UNKNOWN, Hold, Table, User, Write, control, new_name, threads, until,
+)
+
+# For each case: its fault, its function, and its arguments.
+ATTACKS = []
+AFTER_COMMIT = {"parquet": ["PUT /_SUCCESS"], "delta": [COMMIT["delta"], "PUT .crc$"], "iceberg": [COMMIT["iceberg"], "/snap-"]}
+
+
+def attack(fault, *variants):
+    return lambda case: ATTACKS.extend((fault, case, it.split()) for it in variants or [""])
+
+
+def new_write(user, format, code=INSERT, clauses="", **options):
+    return Write(user, Table(format).create(user, clauses), code, **options)
+
+
+def land_or_lose(write, fate):
+    if fate == "lands":
+        equal(write.hold.deliver(), "200", "the commit")
+    else:
+        write.hold.discard()
+
+
+@attack("kill", *AFTER_COMMIT)
+def attack_1_death_between_commit_and_answer(loss, format):
+    write = new_write(loss.user, format).run_to(*AFTER_COMMIT[format])
+    yield HEALED
+    if format == "parquet":
+        write.check(UNKNOWN, words=f"/warehouse/{write.table.id}")
+    else:
+        write.check(RECOVERED)
+
+
+@attack("pause", *COMMIT)
+def attack_3_the_old_server_wakes_after_the_second_attempt(loss, format):
+    write = new_write(loss.user, format).run_to(DATA_FILE, DATA_FILE)
+    yield LOST
+    write.check(RAN_AGAIN)
+    write.hold.deliver()
+    yield HEALED
+    equal(write.table.read(loss.user), write.table.rows)
+
+
+@attack("kill")
+def attack_5_jdbc_writes_without_asking(loss):
+    table, url = Table("parquet").create(loss.user), "jdbc:derby:memory:lost;create=true"
+    write = Write(loss.user, table, lambda it: it.user.spark.table(table.name).write.jdbc(url, table.id, "append"))
+    write.run_to("GET .parquet$")
+    yield HEALED
+    write.check(UNKNOWN)
+
+
+@attack("kill")
+def attack_5_death_during_analysis(loss):
+    code = "INSERT INTO {table.name} SELECT * FROM parquet.`s3a://lake/warehouse/{table.id}`"
+    write = new_write(loss.user, "parquet", code).run_to("GET .parquet$")
+    yield HEALED
+    write.check(UNKNOWN)
+
+
+@attack("kill", "script", "multi-insert")
+def attack_6_death_between_two_commits(loss, kind):
+    user = User()
+    first = Table("parquet").create(user)
+    code = {
+        "script": f"BEGIN INSERT INTO {first.name} {{query}}; {INSERT}; END",
+        "multi-insert": f"FROM ({{query}}) INSERT INTO {first.name} SELECT * INSERT INTO {{table.name}} SELECT *",
+    }
+    write = new_write(user, "parquet", code[kind]).run_to(DATA_FILE)
+    yield HEALED
+    write.check(UNKNOWN, reader=loss.user)
+    equal(first.read(loss.user), {0: ROWS, write.marker: ROWS})
+
+
+@attack("kill", "parquet false", "delta false", "iceberg false", "parquet true")
+def attack_7_code_may_have_had_effects(loss, format, may_repeat):
+    user = User()
+    user.sql(f"SET spark.libra.repeatQueriesWithCode = {may_repeat}")
+    write = new_write(user, format, id="BIGINT(reflect('java.lang.Math', 'abs', id))").run_to(DATA_FILE)
+    yield HEALED
+    write.check(RAN_AGAIN if may_repeat == "true" else UNKNOWN)
+
+
+@attack("kill")
+def attack_8_use_has_run_meanwhile(loss):
+    user, schema = User(), new_name()
+    table = Table("parquet").create(user)
+    user.sql(f"CREATE SCHEMA {schema}")
+    user.sql(f"CREATE TABLE {schema}.{table.name} LIKE {table.name}")
+    write = Write(user, table).run_to(DATA_FILE)
+    user.sql(f"USE {schema}")
+    yield HEALED
+    write.check(NOT_WRITTEN, reader=loss.user)
+    equal(loss.user.sql(f"SELECT * FROM {schema}.{table.name}"), [])
+
+
+@attack("kill")
+def attack_8_the_session_is_not_fully_restored(loss):
+    user = User()
+    user.sql(f"CREATE GLOBAL TEMPORARY VIEW {new_name()} AS SELECT 1")
+    write = new_write(user, "parquet").run_to(DATA_FILE)
+    yield HEALED
+    write.check(NOT_WRITTEN, reader=loss.user)
+
+
+@attack("fence")
+def attack_8_a_lost_cache_is_no_change_of_the_session(loss):
+    user = User()
+    user.spark.range(3).cache().count()
+    writes = [new_write(user, "iceberg", lambda it: it.frame().writeTo(it.table.name).append()) for _ in range(2)]
+    for write in writes:
+        write.run_to(DATA_FILE)
+    yield HEALED
+    for write in writes:
+        write.check(RAN_AGAIN)
+
+
+@attack("fence", "parquet lost", "delta lands", "delta lost", "iceberg lands", "iceberg lost")
+def attack_9_cancel_then_death(loss, format, fate):
+    write = new_write(loss.user, format).run_to(DATA_FILE if format == "parquet" else COMMIT[format])
+    yield LOST
+    loss.user.cancel(write.statement)
+    land_or_lose(write, fate)
+    yield HEALED
+    write.check(RECOVERED if fate == "lands" else CANCELLED)
+
+
+@attack("two kills")
+def attack_10_the_write_kills_each_server(loss):
+    writes = [new_write(loss.user, "parquet").run_to(DATA_FILE) for _ in range(2)]
+    # Only a second attempt creates a job's folder from now on.
+    again = [Hold(it.table, "PUT /_temporary/ !attempt_ !task_", DATA_FILE) for it in writes]
+    yield LOST
+    until("a second attempt", lambda: any(it.is_reached() for it in again))
+    first = int(again[1].is_reached())
+    again[1 - first].discard()
+    yield HEALED
+    writes[first].check(NOT_WRITTEN)
+    writes[1 - first].check(RAN_AGAIN)
+
+
+@attack("kill with leader")
+def attack_11_the_coordinator_of_a_dataframe_dies_too(loss):
+    write = new_write(User(loss.node), "parquet", lambda it: it.frame().write.insertInto(it.table.name)).run_to(DATA_FILE)
+    yield HEALED
+    # PySpark sends its request again if it has had no response yet.
+    write.check(NOT_WRITTEN, RAN_AGAIN)
+
+
+@attack("kill", "lands", "lost")
+def attack_12_delta_loses_a_version_and_tries_the_next(loss, fate):
+    write = new_write(loss.user, "delta").run_to(DATA_FILE)
+    Write(loss.user, write.table).start().check(SUCCEEDED)
+    write.run_to("PUT 00002.json$")
+    yield LOST
+    land_or_lose(write, fate)
+    yield HEALED
+    write.check(RECOVERED if fate == "lands" else RAN_AGAIN)
+
+
+@attack("kill")
+def attack_13_auto_compaction_commits_in_the_same_operation(loss):
+    user, table = User(), Table("delta").create(loss.user)
+    for setting in ("enabled = true", "minNumFiles = 2"):
+        user.sql(f"SET spark.databricks.delta.autoCompact.{setting}")
+    write = Write(user, table).run_to(COMMIT["delta"], COMMIT["delta"])
+    yield HEALED
+    write.check(RECOVERED)
+
+
+@attack("kill")
+def attack_14_delta_has_the_commit_of_ctas_but_the_catalog_no_table(loss):
+    write = Write(loss.user, Table("delta"), CTAS).run_to(*AFTER_COMMIT["delta"])
+    yield HEALED
+    write.check(UNKNOWN, words="catalog")
+
+
+@attack("kill with leader")
+def attack_15_a_commit_reaches_the_catalog_after_the_look_up(loss):
+    write = new_write(loss.user, "iceberg").run_to(COMMIT["iceberg"])
+    late, write.hold = write.hold, Hold(write.table, DATA_FILE)
+    yield HEALED
+    until("the second attempt", write.is_held_or_done)
+    status = late.deliver()
+    write.hold.deliver()
+    write.check(RAN_AGAIN)
+    equal(status, "409", "the late commit")
+
+
+@attack("kill with leader")
+def attack_16_the_snapshot_has_expired(loss):
+    write, other = new_write(loss.user, "iceberg").run_to(*AFTER_COMMIT["iceberg"]), User()
+    # A DELETE of whole files does not wait for the lock of the commit.
+    other.sql(f"DELETE FROM {write.table.name} WHERE marker = 0")
+    other.sql(f"CALL ice.system.expire_snapshots('{write.table.name}', TIMESTAMP '2999-01-01')")
+    write.table.rows = {}
+    yield HEALED
+    write.check(UNKNOWN, words="expired")
+
+
+@attack("kill with leader", "delta", "iceberg")
+def attack_16_the_table_was_replaced(loss, format):
+    write, other = new_write(loss.user, format).run_to(*AFTER_COMMIT[format]), User()
+    other.sql(f"DROP TABLE {write.table.name}")
+    other.sql(f"CREATE TABLE {write.table.name} (marker BIGINT) {write.table.using}")
+    write.table.rows = {}
+    yield HEALED
+    write.check(UNKNOWN, words="replaced")
+
+
+@attack("kill with leader")
+def attack_16_format_1_has_no_sequence_numbers(loss):
+    write = new_write(loss.user, "iceberg", clauses="TBLPROPERTIES ('format-version' = 1)").run_to(COMMIT["iceberg"])
+    yield HEALED
+    write.check(UNKNOWN, words="format version 1")
+
+
+@attack("pause", "delta", "iceberg")
+def attack_17_a_merge_is_found_while_its_server_lives(loss, format):
+    write = new_write(loss.user, format, MERGE).run_to(COMMIT[format])
+    yield LOST
+    land_or_lose(write, "lands")
+    write.check(RECOVERED)
+    equal(write.client.result(), [])
+
+
+@attack("kill with leader")
+def attack_19_another_writer_comes_before_a_late_commit_of_delta(loss):
+    write = new_write(loss.user, "delta").run_to(COMMIT["delta"])
+    yield LOST
+    other = Write(loss.user, write.table).start()
+    until("it waits for the lock", lambda: other.client.done() or "table" in loss.user.current(other.statement).get("waitingFor", {}))
+    yield HEALED
+    # After the proof of death, and well within `lateRequestSeconds`.
+    time.sleep(10)
+    land_or_lose(write, "lands")
+    equal(other.end(), SUCCEEDED)
+    write.table.rows[other.marker] = ROWS
+    write.check(RECOVERED)
+
+
+@attack("fence", "delta", "iceberg")
+def the_fence_command_proves_death(loss, format):
+    write = new_write(loss.user, format).run_to(COMMIT[format])
+    yield HEALED
+    write.check(RAN_AGAIN)
+
+
+def a_barrier_on_hdfs_stops_the_delta_commit_of_a_paused_server(loss):
+    hdfs, web = control("start_hdfs")
+    fetch_json("PUT", f"{web}/webhdfs/v1/lake?op=MKDIRS&permission=777&user.name=hdfs")
+    listener, held, released = socket.create_server(("127.0.0.1", 0)), threading.Event(), threading.Event()
+
+    def forward(source, target):
+        with contextlib.suppress(OSError), target:
+            while data := source.recv(1 << 16):
+                if b"rename2" in data and b"00001.json" in data and not held.is_set():
+                    held.set()
+                    released.wait()
+                target.sendall(data)
+
+    def serve():
+        while True:
+            ends = listener.accept()[0], socket.create_connection(("127.0.0.1", hdfs.split(":")[-1]))
+            threads.submit(forward, *ends)
+            threads.submit(forward, *reversed(ends))
+
+    threads.submit(serve)
+    write = Write(loss.user, Table("delta", f"hdfs://127.0.0.1:{listener.getsockname()[1]}/lake").create(loss.user)).start()
+    assert held.wait(TIME_LIMIT), "no commit"
+    yield LOST
+    try:
+        write.check(RAN_AGAIN)
+    finally:
+        released.set()
+    yield HEALED
+    equal(write.table.read(loss.user), write.table.rows)
+
+
+if SETUP["hdfs"]:
+    attack("pause")(a_barrier_on_hdfs_stops_the_delta_commit_of_a_paused_server)
