@@ -80,6 +80,7 @@ pub(super) async fn end_pauses(launches: &Launches) {
         let due: Vec<_> = launches.registry.view(|registry| {
             let all = registry.unfinished_batches();
             all.filter(|it| it.restart_at_ms().is_some_and(|at| at <= now_ms))
+                .filter(|it| !registry.batch_has_locks(BatchId(it.batch)))
                 .cloned()
                 .collect()
         });
