@@ -132,15 +132,20 @@ def a_batch_has_the_same_and_its_death_frees_the_checkpoint():
         fails(lambda: start(rate(bob), "batch"), IN_USE)
         os.kill(int(re.search(r"^jvm (\d+)", log, re.M)[1]), signal.SIGKILL)
         eventually(lambda: metric("recent_failures", "in-batch"), 1, "the failure")
+    except AssertionError:
+        print(NODES[0].page(f"/api/v1/batches/{batch}/log")[-5000:])
+        raise
     finally:
         call("admin", "POST", f"batches/{batch}/cancel")
+        # A driver that cannot report its end would outlive the test.
+        wait_until("the batch's end", lambda: "completedAt" in call("admin", "GET", f"batches/{batch}"))
     start(bob.readStream.schema("id LONG").parquet(f"{FILES}/input"), "batch").stop()
 
 
 def a_stream_keeps_its_session_and_a_paused_server_its_checkpoint():
     # At this sharing level, the idle timeout can be shorter than an hour.
     call("admin", "PUT", "server-groups/own", {"sharing": "server-per-user"})
-    call("admin", "PUT", "pools/own", {"serverGroup": "own"})
+    call("admin", "PUT", "pools/own", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": "own"})
     elsewhere = spark_session(f"{remote('bob')};x-libra-pool=own")
     query = start(rate(elsewhere), "kept", "kept")
     os.killpg(SERVER_GROUP, signal.SIGSTOP)
