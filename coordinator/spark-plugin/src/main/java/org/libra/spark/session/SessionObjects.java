@@ -109,6 +109,9 @@ final class SessionObjects {
               (key, value) ->
                   found.put(List.of("setting", key), new Found(value, () -> Json.write(value))));
     }
+    // Each commit of Delta sets it. As a change of the session, it would keep the session's other
+    // lost writes from running again.
+    found.remove(List.of("setting", "spark.databricks.delta.lastCommitVersionInSession"));
     List<String> schema = new ArrayList<>(List.of(catalogs().currentCatalog().name()));
     schema.addAll(Arrays.asList(catalogs().currentNamespace()));
     found.put(List.of("schema", ""), new Found(schema, () -> Json.write(schema)));

@@ -88,6 +88,9 @@ final class SessionState {
    * restored.
    */
   private List<RestoreFailure> restore(SessionMessages.RestoreRequest request) {
+    // Delta changes settings when Spark builds the analyzer. Later that would count as a change of
+    // the session, and its lost writes would not run again.
+    holder.session().sessionState().analyzer();
     List<RestoreFailure> failed = new ArrayList<>();
     List<SessionLog.Entry> entries = new ArrayList<>();
     for (SessionMessages.Entry message : request.entries()) {
