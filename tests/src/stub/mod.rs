@@ -5,6 +5,7 @@
 //! - [`rows`]: the results of statements, as Arrow batches.
 //! - [`server`]: serves the engine with tonic, on a listener with scripted faults ([`net`],
 //!   [`faults`]).
+//! - [`lake`]: tables that several stubs share, with the locks, grants and receipts of their writes.
 //! - [`speakers`]: records the node that called for each session.
 //! - [`master`]: starts drivers of batches, as the master of a Standalone cluster does.
 //! - [`control`]: the HTTP control port of the `stub-spark` process. [`process`]: its client.
@@ -19,6 +20,7 @@ pub mod conformance;
 pub mod control;
 pub mod engine;
 pub mod faults;
+pub mod lake;
 pub mod master;
 pub mod net;
 pub mod process;

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use libra_proto::spark::spark_connect_service_server::SparkConnectServiceServer;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tonic::transport::Server;
 
 use super::engine::{Execution, Ledger, Settings};
 use super::faults::Faults;
+use super::lake::{Lake, Process};
 use super::net::{self, Listener, Net};
 use super::service::Service;
 use super::shared::Shared;
@@ -26,8 +28,11 @@ const TICK: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub struct StubSpark {
     shared: Arc<Shared>,
+    /// `None` without a lake.
+    process: watch::Sender<Option<Process>>,
     address: SocketAddr,
-    tasks: Vec<JoinHandle<()>>,
+    serving: JoinHandle<()>,
+    ticking: JoinHandle<()>,
 }
 
 impl StubSpark {
@@ -57,7 +62,8 @@ impl StubSpark {
     ) -> Self {
         let (net, incoming) = net::with_control(listener, address);
         let shared = Arc::new(Shared::new(net, settings, seed));
-        let service = SparkConnectServiceServer::new(Service::new(shared.clone()))
+        let (process, current) = watch::channel(None);
+        let service = SparkConnectServiceServer::new(Service::new(shared.clone(), current))
             .max_decoding_message_size(MAX_REQUEST_BYTES);
         let server = Server::builder()
             .max_concurrent_streams(None)
@@ -71,9 +77,27 @@ impl StubSpark {
         let ticking = tokio::spawn(tick(shared.clone()));
         Self {
             shared,
+            process,
             address,
-            tasks: vec![serving, ticking],
+            serving,
+            ticking,
         }
+    }
+
+    /// Lets the stub write to these tables, and keep the state of its sessions.
+    #[must_use]
+    pub fn with_lake(self, lake: &Lake) -> Self {
+        self.configure(|it| it.keeps_state = true);
+        self.process.send_replace(Some(Process::new(lake.clone())));
+        // Each exchange of locks runs the scheduled events. The timer would only slow a simulation down.
+        self.ticking.abort();
+        self
+    }
+
+    /// The process that writes to the lake. It outlives the stub and its restart, unless the caller kills it.
+    #[must_use]
+    pub fn process(&self) -> Option<Process> {
+        self.process.borrow().clone()
     }
 
     /// Address of the stub.
@@ -125,6 +149,8 @@ impl StubSpark {
 
     /// Kills the driver. It is back after [`Settings::restart_ms`] without its state.
     pub fn restart_driver(&self) {
+        self.process
+            .send_replace(self.process().map(|it| it.successor()));
         self.shared.restart();
     }
 
@@ -144,9 +170,8 @@ impl StubSpark {
 
 impl Drop for StubSpark {
     fn drop(&mut self) {
-        for task in &self.tasks {
-            task.abort();
-        }
+        self.serving.abort();
+        self.ticking.abort();
         self.shared.net.reset_connections();
     }
 }

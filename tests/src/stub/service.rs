@@ -16,12 +16,14 @@ use libra_proto::spark::{
     ReleaseExecuteResponse, ReleaseSessionRequest, ReleaseSessionResponse, analyze_plan_response,
     get_status_response,
 };
+use tokio::sync::watch;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Request, Response, Status};
 
 use super::convert::{self, caller};
-use super::engine::{Attached, Engine, Millis, RpcError};
+use super::engine::{Attached, Engine, Millis, RpcError, plug_in_call, plug_in_result};
 use super::faults::{Lose, Method};
+use super::lake::{self, Process};
 use super::shared::Shared;
 use super::status::{detailed, status};
 use super::streaming::Responses;
@@ -41,11 +43,16 @@ type ResponseStream = Pin<Box<dyn Stream<Item = Result<ExecutePlanResponse, Stat
 #[derive(Debug, Clone)]
 pub(super) struct Service {
     shared: Arc<Shared>,
+    process: watch::Receiver<Option<Process>>,
 }
 
 impl Service {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(super) fn new(shared: Arc<Shared>, process: watch::Receiver<Option<Process>>) -> Self {
+        Self { shared, process }
+    }
+
+    fn process(&self) -> Option<Process> {
+        self.process.borrow().clone()
     }
 
     /// Records the calling node.
@@ -176,8 +183,14 @@ impl SparkConnectService for Service {
         let session_id = request.session_id.clone();
         self.record_caller("ExecutePlan", &session_id, request.client_type.as_deref());
         let execute = convert::execute(request);
+        let shared = self.process().map(|it| (self.shared.clone(), it));
         self.attach(Method::ExecutePlan, session_id, move |engine, now| {
-            engine.execute(now, execute)
+            let write = shared.map(|it| (it, execute.caller.clone(), execute.code.clone()));
+            let attached = engine.execute(now, execute)?;
+            if let Some(((shared, process), caller, sql)) = write {
+                lake::start(shared, process, caller, attached.operation_id.clone(), &sql);
+            }
+            Ok(attached)
         })
         .await
     }
@@ -239,9 +252,15 @@ impl SparkConnectService for Service {
             return Err(Status::internal("config operation not set"));
         };
         if is_from_libra {
-            let pairs = self
+            let mut pairs = self
                 .shared
                 .with(|engine, now| engine.call_plug_in(now, &operation));
+            if let Some(process) = self.process()
+                && let Some(call) = plug_in_call(&operation)
+                && let Some(result) = process.result_of(&call).await
+            {
+                pairs = plug_in_result(&result);
+            }
             return Ok(Response::new(ConfigResponse {
                 pairs,
                 ..ConfigResponse::default()
@@ -269,6 +288,10 @@ impl SparkConnectService for Service {
         let client_type = request.client_type.as_deref();
         self.record_caller("Interrupt", &request.session_id, client_type);
         let session_id = request.session_id.clone();
+        // The plug-in holds the interrupt back, and a write to the lake ends by itself.
+        let is_held_back = matches!((&request.interrupt, self.process()),
+            (Some(Interrupt::OperationId(id)), Some(process)) if process.stop(&session_id, id));
+        let jobs_only = jobs_only || is_held_back;
         let (server_side_session_id, interrupted_ids) = self
             .call(Method::Interrupt, move |engine, now| {
                 match &request.interrupt {

@@ -134,7 +134,7 @@ impl SparkError {
         )
     }
 
-    pub(super) fn job_cancelled() -> Self {
+    pub(in crate::stub) fn job_cancelled() -> Self {
         Self::of(
             RUNTIME,
             "SPARK_JOB_CANCELLED",

@@ -153,12 +153,19 @@ impl Engine {
             Statement::CreateView { name, body } => {
                 session.views.insert(name.clone(), Statement::clone(body));
             }
+            Statement::Use(name) => session.schema.clone_from(name),
             Statement::Drop(name) => {
                 session.views.remove(name);
                 self.tables.remove(name);
             }
         }
         self.resolve(key, &sql::nothing())
+    }
+
+    /// The schema of the last `USE`. `None` if there is no such session.
+    #[must_use]
+    pub fn current_schema(&self, caller: &Caller) -> Option<String> {
+        Some(self.sessions.get(&caller.key())?.schema.clone())
     }
 
     /// `ReattachExecute`: sends the responses again, from the start or after one of them.

@@ -1,13 +1,15 @@
 //! Scheduled events: statements end, streams time out, unused operations and sessions are removed,
 //! the driver dies.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 
 use super::operation::Operation;
 use super::session::Memory;
 use super::{
-    Effect, Ending, Engine, Execution, Millis, OperationNo, OperationState, Outcome, RpcError,
-    ScheduledEvent,
+    Caller, Effect, Ending, Engine, Execution, Millis, OperationNo, OperationState, Outcome,
+    RpcError, ScheduledEvent, Script, SparkError,
 };
 
 /// The future events of a running operation: its commit, if any, and its end.
@@ -109,6 +111,25 @@ impl Engine {
         if let Some(id) = operation.attached {
             self.effects.push(Effect::Wake(id));
             self.operation_ended(now, id);
+        }
+    }
+
+    /// Ends a command that hangs. Does nothing if the operation is gone or has ended.
+    pub fn end_command(
+        &mut self,
+        now: Millis,
+        caller: &Caller,
+        id: &str,
+        result: Result<(), SparkError>,
+    ) {
+        self.advance(now);
+        if let Some(no) = self.find(&caller.key(), id)
+            && let Some(operation) = self.operations.get_mut(&no)
+        {
+            let ending = result.map_or_else(Ending::Failure, |()| Ending::Success);
+            operation.request.script =
+                Arc::new(Script::clone(&operation.request.script).ending(ending));
+            self.operation_ends(now, no);
         }
     }
 

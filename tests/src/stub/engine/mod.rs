@@ -37,6 +37,7 @@ pub use caller::{Caller, SessionKey};
 pub use error::{QueryContext, RpcError, SparkError};
 pub use execute::{Attached, Execute};
 pub use ledger::{Execution, Ledger, Outcome, Written};
+pub(super) use plug_in::{plug_in_call, plug_in_result};
 pub use response::{Kind, Outgoing, StreamId};
 pub use script::{Ending, Script, Writes};
 pub use settings::{Profile, Settings};

@@ -11,6 +11,23 @@ use super::{Engine, Millis, Outcome};
 const CALL_KEY: &str = "libra.call";
 const RESULT_KEY: &str = "libra.result";
 
+/// The call to the plug-in that a request carries.
+pub(in crate::stub) fn plug_in_call(request: &OpType) -> Option<Value> {
+    let OpType::GetWithDefault(GetWithDefault { pairs }) = request else {
+        return None;
+    };
+    let call = pairs.iter().find(|it| it.key == CALL_KEY)?;
+    serde_json::from_str(call.value.as_deref()?).ok()
+}
+
+/// The response that carries the result of a call.
+pub(in crate::stub) fn plug_in_result(result: &Value) -> Vec<KeyValue> {
+    vec![KeyValue {
+        key: RESULT_KEY.to_owned(),
+        value: Some(result.to_string()),
+    }]
+}
+
 impl Engine {
     /// Answers a call of Libra to its plug-in. Without a result, it returns the default value of the key, as a Spark without
     /// the plug-in does.
@@ -19,15 +36,9 @@ impl Engine {
         let OpType::GetWithDefault(GetWithDefault { pairs }) = request else {
             return Vec::new();
         };
-        let call = pairs
-            .iter()
-            .find(|it| it.key == CALL_KEY && self.settings.plug_in);
-        let call = call.and_then(|it| serde_json::from_str(it.value.as_deref()?).ok());
+        let call = plug_in_call(request).filter(|_| self.settings.plug_in);
         match call.and_then(|call| self.result_of(&call)) {
-            Some(result) => vec![KeyValue {
-                key: RESULT_KEY.to_owned(),
-                value: Some(result.to_string()),
-            }],
+            Some(result) => plug_in_result(&result),
             None => pairs.clone(),
         }
     }

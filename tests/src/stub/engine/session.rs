@@ -23,6 +23,7 @@ pub(super) struct Memory {
 pub(super) struct Session {
     pub(super) server_id: String,
     pub(super) last_access: Millis,
+    pub(super) schema: String,
     pub(super) conf: BTreeMap<String, String>,
     pub(super) views: BTreeMap<String, Statement>,
     pub(super) operations: BTreeMap<String, OperationNo>,
@@ -37,6 +38,7 @@ impl Session {
         Self {
             server_id,
             last_access: now,
+            schema: "default".to_owned(),
             conf: BTreeMap::new(),
             views: BTreeMap::new(),
             operations: BTreeMap::new(),

@@ -26,17 +26,17 @@ impl Notes {
     /// Notes a statement, if it sets something.
     pub(super) fn add(&mut self, statement: &Statement, code: &str) {
         let (kind, name) = match statement {
-            Statement::SetConf(name, _) => ("setting", name),
-            Statement::CreateView { name, .. } => ("view", name),
+            Statement::SetConf(name, _) => ("setting", name.as_str()),
+            Statement::Use(_) => ("schema", ""),
+            Statement::CreateView { name, .. } => ("view", name.as_str()),
             _ => return,
         };
         self.last += 1;
-        self.objects
-            .retain(|it| it.kind != kind || it.name != *name);
+        self.objects.retain(|it| it.kind != kind || it.name != name);
         self.objects.push(Object {
             number: self.last,
             kind,
-            name: name.clone(),
+            name: name.to_owned(),
             code: code.to_owned(),
         });
     }

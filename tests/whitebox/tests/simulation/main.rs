@@ -7,6 +7,7 @@
 mod cancels;
 mod deadlines;
 mod faults;
+mod guarded_writes;
 mod leaders;
 mod lost_spark;
 mod net;
@@ -49,6 +50,18 @@ scripts! {
     server_groups::a_spare_server_makes_room_for_another_group,
     server_groups::only_statements_wake_a_group_and_they_say_why_they_wait,
     server_groups::servers_come_and_go,
+}
+
+scripts! {
+    guarded_writes::FIXED, seeds: 1;
+    guarded_writes::writes_survive_a_killed_server,
+    guarded_writes::long_writes_survive_fixed_servers,
+}
+
+scripts! {
+    guarded_writes::LAUNCHED, seeds: 1;
+    guarded_writes::a_closed_port_is_no_proof_of_death,
+    guarded_writes::long_writes_survive_launched_servers,
 }
 
 scripts! {

@@ -37,6 +37,9 @@ pub(crate) fn test_for(safety: Safety) -> (&'static str, &'static str) {
         Safety::MonotonicLease => ("the_clock_is_set_back", "still holds its lease"),
         Safety::QuorumRenewal => ("a_leader_with_sessions_is_cut_off", "still holds its lease"),
         Safety::SlotReferee => ("more_is_submitted_than_may_run", "run at once"),
+        Safety::WriteGate | Safety::CommitBarrier => {
+            ("writes_survive_a_killed_server", "has taken effect twice")
+        }
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) async fn run(world: World) -> turmoil::Result {
         let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
         let listener = SparkPort::bind(address).await?;
         let stub = StubSpark::start_over(listener, address, Settings::default(), seed);
-        world.add_spark(Arc::new(stub));
+        world.add_spark(Arc::new(world.with_lake(stub)));
     }
     std::future::pending().await
 }

@@ -12,7 +12,8 @@ use async_trait::async_trait;
 use libra_api::{DriverPhase, ServerDriverReport};
 use libra_launch::{DriverState, LaunchSpec, Launcher, SubmitError};
 use libra_tests::stub::engine::{Execution, Settings};
-use libra_tests::stub::net::Listener as _;
+use libra_tests::stub::lake;
+use libra_tests::stub::net::{Listener as _, Net};
 use libra_tests::stub::server::StubSpark;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -49,6 +50,10 @@ pub(crate) struct Driver {
     pub(crate) state: DriverState,
     /// When Libra has allowed it to start Spark, in simulated time.
     pub(crate) admitted_at: Option<Duration>,
+    /// Its process and its port, once it can write to the lake.
+    pub(crate) spark: Option<(lake::Process, Net)>,
+    /// While this is set, the end of the driver only closes its port. The script must kill the process.
+    pub(crate) outlives_its_end: bool,
     killed: Arc<Notify>,
 }
 
@@ -80,6 +85,8 @@ impl Launcher for SparkCluster {
             spec: spec.clone(),
             state,
             admitted_at: None,
+            spark: None,
+            outlives_its_end: false,
             killed: Arc::default(),
         });
         Ok((drivers.len() - 1).to_string())
@@ -91,6 +98,12 @@ impl Launcher for SparkCluster {
                 .state
                 .clone(),
         )
+    }
+
+    async fn proof_of_death(&self, _id: &str, submission: &str) -> Option<String> {
+        let driver = &self.lock().drivers[submission.parse::<usize>().ok()?];
+        let is_dead = driver.has_ended() && driver.spark.as_ref().is_none_or(|it| it.0.is_dead());
+        is_dead.then(|| "its process has exited".to_owned())
     }
 
     async fn kill(&self, _id: &str, submission: &str) -> bool {
@@ -149,7 +162,11 @@ impl Process {
         self.world
             .tell(format!("the driver of {} ends: {reason}", self.spec.id));
         self.stop_spark();
-        self.world.cluster().lock().drivers[self.index].state = DriverState::Ended(reason);
+        let driver = &mut self.world.cluster().lock().drivers[self.index];
+        driver.state = DriverState::Ended(reason);
+        if let Some((process, _)) = driver.spark.as_ref().filter(|_| !driver.outlives_its_end) {
+            process.kill();
+        }
     }
 
     fn stop_spark(&mut self) {
@@ -188,12 +205,15 @@ impl Process {
                 keeps_state: true,
                 ..Settings::default()
             };
-            self.stub = Some(StubSpark::start_over(
+            let stub = self.world.with_lake(StubSpark::start_over(
                 SparkPort::bind(address).await?,
                 address,
                 settings,
                 self.index as u64,
             ));
+            self.world.cluster().lock().drivers[self.index].spark =
+                stub.process().map(|it| (it, stub.net().clone()));
+            self.stub = Some(stub);
             is_wanted = self.is_wanted(DriverPhase::Ready).await;
         }
         while is_wanted {
@@ -216,6 +236,9 @@ impl Process {
 
     /// Asks one node after the other. `None` if none answers.
     async fn report(&mut self, phase: DriverPhase) -> Option<bool> {
+        if let Some(process) = self.stub.as_ref().and_then(StubSpark::process) {
+            process.until_awake().await;
+        }
         for url in self.spec.coordinators.clone() {
             let node = NODES.into_iter().find(|it| url.contains(&host(*it)))?;
             let report = ServerDriverReport {

@@ -17,6 +17,7 @@ use libra_raft::registry::Registry;
 use libra_raft::store::backend::MemoryBackend;
 use libra_service::{BackgroundService, Caller};
 use libra_tests::stub::engine::Execution;
+use libra_tests::stub::lake::Lake;
 use libra_tests::stub::server::StubSpark;
 use libra_tests::stub::speakers::Turn;
 use tempfile::TempDir;
@@ -46,6 +47,8 @@ pub(crate) struct Setup {
     pub(crate) duration: Duration,
     /// Whether the host of Spark runs a cluster manager, in the place of two fixed servers.
     pub(crate) launches_servers: bool,
+    /// Whether the servers write to [`World::lake`].
+    pub(crate) has_lake: bool,
     /// Further configuration of each node, as `key=value`.
     pub(crate) settings: &'static [&'static str],
 }
@@ -55,6 +58,7 @@ pub(crate) const FIXED_SERVERS: Setup = Setup {
     max_latency: Duration::from_millis(4),
     duration: Duration::from_secs(180),
     launches_servers: false,
+    has_lake: false,
     settings: &[],
 };
 
@@ -87,6 +91,8 @@ struct Shared {
     logs: Mutex<BTreeMap<u64, Arc<MemoryBackend>>>,
     sparks: Mutex<Vec<Arc<StubSpark>>>,
     cluster: Arc<SparkCluster>,
+    lake: Lake,
+    has_lake: bool,
     story: Mutex<Vec<String>>,
     /// Last known leader, so that the story has each change only once.
     leader: Mutex<Option<u64>>,
@@ -113,7 +119,7 @@ where
     F: Future<Output = Result<()>> + 'static,
 {
     libra_proto::safety::from_environment()?;
-    let world = World::new(seed, dir);
+    let world = World::new(seed, dir, setup.has_lake);
     let mut sim = turmoil::Builder::new()
         .rng_seed(seed)
         .simulation_duration(setup.duration)
@@ -161,7 +167,7 @@ fn run(sim: &mut Sim<'_>, world: &World) -> Result<(), Box<dyn std::error::Error
 }
 
 impl World {
-    fn new(seed: u64, dir: TempDir) -> Self {
+    fn new(seed: u64, dir: TempDir, has_lake: bool) -> Self {
         let log = || Arc::new(MemoryBackend::default());
         Self(Arc::new(Shared {
             seed,
@@ -172,6 +178,8 @@ impl World {
             logs: Mutex::new(NODES.into_iter().map(|id| (id, log())).collect()),
             sparks: Mutex::default(),
             cluster: Arc::default(),
+            lake: Lake::default(),
+            has_lake,
             story: Mutex::default(),
             leader: Mutex::default(),
         }))
@@ -188,6 +196,19 @@ impl World {
 
     pub(crate) fn cluster(&self) -> &Arc<SparkCluster> {
         &self.0.cluster
+    }
+
+    pub(crate) fn lake(&self) -> &Lake {
+        &self.0.lake
+    }
+
+    /// Gives a new stub the lake, if the script uses it.
+    pub(crate) fn with_lake(&self, stub: StubSpark) -> StubSpark {
+        if self.0.has_lake {
+            stub.with_lake(self.lake())
+        } else {
+            stub
+        }
     }
 
     /// A random time below `below`.

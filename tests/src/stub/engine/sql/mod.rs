@@ -28,6 +28,8 @@ pub enum Statement {
     ReadConf(String),
     /// `SET key=value`.
     SetConf(String, String),
+    /// `USE schema`.
+    Use(String),
     /// Reads a table or view.
     ReadTable(ReadTable),
     /// Creates a temporary view.
@@ -81,8 +83,9 @@ fn statement(sql: &str) -> Result<Statement, SparkError> {
         "DROP" => Statement::Drop(last_word(rest)),
         "BEGIN" => block(rest),
         "INSERT" => insert(rest),
-        "USE" | "ALTER" | "REFRESH" | "CACHE" | "UNCACHE" | "TRUNCATE" | "DELETE" | "UPDATE"
-        | "MERGE" | "ANALYZE" | "RESET" | "CLEAR" | "DECLARE" => nothing(),
+        "USE" => Statement::Use(last_word(rest)),
+        "ALTER" | "REFRESH" | "CACHE" | "UNCACHE" | "TRUNCATE" | "DELETE" | "UPDATE" | "MERGE"
+        | "ANALYZE" | "RESET" | "CLEAR" | "DECLARE" => nothing(),
         "SHOW" | "DESCRIBE" | "DESC" | "EXPLAIN" | "VALUES" | "WITH" | "FROM" | "TABLE" => {
             one_text(plain)
         }

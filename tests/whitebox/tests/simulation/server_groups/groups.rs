@@ -24,6 +24,7 @@ pub(crate) const SETUP: Setup = Setup {
     max_latency: Duration::from_millis(100),
     duration: Duration::MAX,
     launches_servers: true,
+    has_lake: false,
     settings: &[
         "libra.cluster.heartbeat-ms=500",
         "libra.cluster.election-ms=1500,3000",
