@@ -93,7 +93,7 @@ PURE = [
     "coordinator/ports/thrift/src/codec.rs",
     "coordinator/service/src/batches/command.rs",
     "coordinator/service/src/auth/grant_review.rs",
-    "coordinator/service/src/pools/avoidable.rs",
+    "coordinator/doctor/src/avoidable.rs",
     "coordinator/service/src/rights/reasons.rs",
     "coordinator/profile/src/*.rs",
     "coordinator/service/src/audit/refusals.rs",

@@ -3,10 +3,12 @@
 //!
 //! PURE: facts in, findings out.
 
+mod avoidable;
 mod facts;
 mod judge;
 mod setting_names;
 
+pub use avoidable::avoidable_limits;
 pub use facts::{Clock, Facts, NodeFacts, Reply};
 pub use judge::{Check, Finding, LOCAL_TOKEN_CHECK, Severity, judge};
 pub use setting_names::{SESSION_MODE, setting_name, settings_set_command};

@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
 use crate::plugin::{JAR_IN_IMAGE, file_url, plugin_jar};
-use crate::processes::Machine;
+use crate::processes::{Machine, entries};
 use crate::settings::{self, properties, set};
 use crate::{Conf, LaunchSpec, Program, SERVER_CLASS, SubmitError};
 
@@ -288,12 +288,6 @@ impl Host {
         }
         Ok(())
     }
-}
-
-/// The paths in a folder; none if it cannot be read.
-pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.map(|entry| entry.path())
 }
 
 /// Whether the process with this folder in `/proc` runs, and has this argument.

@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use percent_encoding::percent_decode_str;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::host::{Driver, EXEC_SCRIPT, Host, entries, has_argument};
-use crate::processes::members_of;
+use crate::host::{Driver, EXEC_SCRIPT, Host, has_argument};
+use crate::processes::{entries, members_of};
 use crate::{
     BATCH_CLASS, BATCH_JAVA_OPTIONS, DriverState, LaunchSpec, Launcher, Program, SubmitError,
     spark_log,

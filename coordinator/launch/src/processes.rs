@@ -6,7 +6,11 @@ use std::{fmt, fs};
 use libra_config::Config;
 use sha2::{Digest as _, Sha256};
 
-use crate::host::entries;
+/// The paths in a folder; none if it cannot be read.
+pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path())
+}
 
 /// Where a process id is valid. A part is empty if the system does not tell it.
 pub(crate) struct Machine {

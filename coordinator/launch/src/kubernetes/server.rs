@@ -7,7 +7,8 @@ use serde_json::json;
 
 use super::templates::{self, Templates};
 use super::{CA_FILE, Kubernetes, NAMESPACE, TOKEN, TOKEN_FILE, WAITS_FOR, pod};
-use crate::host::{Driver, entries};
+use crate::host::Driver;
+use crate::processes::entries;
 use crate::settings::{properties, set};
 use crate::spark_submit::Dialect;
 use crate::{Conf, SubmitError};

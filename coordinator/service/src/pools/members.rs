@@ -3,10 +3,10 @@
 //! The lists that `libra admin pools set` has stored for a pool take precedence over `libra.security.pools` and
 //! `libra.scheduler.default-pools` in the configuration file of the node.
 
+use libra_doctor::avoidable_limits;
 use libra_proto::admin::AvoidableLimit;
 use libra_proto::registry::{Members, PoolRecord};
 
-use super::avoidable::avoidable_limits;
 use crate::{Caller, ErrorCode, FieldChanges, PoolService, Role, ServiceError};
 
 impl PoolService {

@@ -1,6 +1,5 @@
 //! Use cases: read and change pools.
 
-mod avoidable;
 pub(crate) mod members;
 
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@ import java.util.concurrent.TimeUnit;
 import org.apache.spark.SparkContext$;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.DriverContext;
-import org.libra.spark.protocol.CancelledWriteStatus;
+import org.libra.spark.protocol.CommitMessages.CancelledWriteStatus;
 
 /**
  * Decides the race between the commit of a write and its cancellation. If the cancellation is

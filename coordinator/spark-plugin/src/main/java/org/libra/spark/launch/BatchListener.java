@@ -18,7 +18,7 @@ import org.apache.spark.scheduler.SparkListenerTaskEnd;
 import org.libra.spark.protocol.BatchMessages;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.MayBeAbsent;
-import org.libra.spark.protocol.StreamProgress;
+import org.libra.spark.protocol.OperationsReport.StreamProgress;
 import org.libra.spark.usage.LatestProgress;
 import org.libra.spark.usage.TaskUsage;
 import org.slf4j.Logger;

@@ -28,7 +28,7 @@ public final class BatchMessages {
       long logLength,
       @JsonProperty("logCopies") List<Integer> replicasWithFullLog,
       @MayBeAbsent ResourceUsage usage,
-      List<StreamProgress> streams,
+      List<OperationsReport.StreamProgress> streams,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
       @JsonProperty("protocol") int protocolVersion) {}

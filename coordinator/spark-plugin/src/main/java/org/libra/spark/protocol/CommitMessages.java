@@ -1,6 +1,9 @@
 package org.libra.spark.protocol;
 
-/** The messages with which a coordinator learns the outcome of a commit whose server is lost. */
+/**
+ * The messages with which a coordinator learns the outcome of a stopped write, or of a commit whose
+ * server is lost.
+ */
 public final class CommitMessages {
   private CommitMessages() {}
 
@@ -30,4 +33,14 @@ public final class CommitMessages {
       return new Lookup(false, doubt);
     }
   }
+
+  /**
+   * How far an operation had progressed when it failed, or when its cancellation was requested.
+   *
+   * @param changes {@code none}, {@code none-so-far}, {@code in-command}, {@code possible} or
+   *     {@code in-commit}
+   * @param isEnding whether the plug-in is holding back thread interrupts, because the write will
+   *     end by itself
+   */
+  public record CancelledWriteStatus(String changes, boolean isEnding) {}
 }

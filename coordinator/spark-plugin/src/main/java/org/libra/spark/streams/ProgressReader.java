@@ -9,7 +9,7 @@ import org.apache.spark.sql.execution.streaming.ProcessingTimeTrigger;
 import org.apache.spark.sql.execution.streaming.RealTimeTrigger;
 import org.apache.spark.sql.execution.streaming.runtime.StreamExecution;
 import org.apache.spark.sql.streaming.StreamingQueryProgress;
-import org.libra.spark.protocol.StreamProgress;
+import org.libra.spark.protocol.OperationsReport.StreamProgress;
 
 /**
  * Derives the progress and the lag of one streaming query from Spark's numbers. This class is not

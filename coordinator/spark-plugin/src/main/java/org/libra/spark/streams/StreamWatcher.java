@@ -16,7 +16,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hooks;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkThreads;
-import org.libra.spark.protocol.StreamProgress;
+import org.libra.spark.protocol.OperationsReport.StreamProgress;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.collection.immutable.Map$;

@@ -4,7 +4,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
-import org.libra.spark.protocol.StreamProgress;
+import org.libra.spark.protocol.OperationsReport.StreamProgress;
 
 /**
  * The latest progress of each streaming query of an operation or a batch. A query replaces an

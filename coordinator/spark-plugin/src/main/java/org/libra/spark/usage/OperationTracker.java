@@ -29,7 +29,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.OperationsReport;
-import org.libra.spark.protocol.StreamProgress;
+import org.libra.spark.protocol.OperationsReport.StreamProgress;
 import scala.Tuple4;
 import scala.jdk.javaapi.CollectionConverters;
 

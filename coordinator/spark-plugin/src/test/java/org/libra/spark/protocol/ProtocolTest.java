@@ -47,7 +47,7 @@ class ProtocolTest {
           entry("lock-answer", LockMessages.RegistryResponse.class),
           entry("lock-report", LockMessages.ProcessReport.class),
           entry("promise", PromiseReport.class),
-          entry("stopped-write", CancelledWriteStatus.class),
+          entry("stopped-write", CommitMessages.CancelledWriteStatus.class),
           entry("operations", OperationsReport.class),
           entry("profile", ProfileReport.class),
           entry("session-changes", SessionMessages.Changes.class),

@@ -11,7 +11,7 @@ use libra_proto::registry::{Members, PoolRecord};
 type User = (String, Vec<String>);
 
 /// Returns the avoidable limits of all pools. Without `checks_members`, everybody may use every pool.
-pub(super) fn avoidable_limits(
+pub fn avoidable_limits(
     pools: &[PoolRecord],
     users: &[User],
     checks_members: bool,
