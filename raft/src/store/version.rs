@@ -62,13 +62,13 @@ mod tests {
         ));
         check(dir.path(), true).unwrap();
         check(dir.path(), false).unwrap();
-        write("libra-raft 3\n");
+        write("libra-raft 99\n");
         let error = check(dir.path(), true).unwrap_err();
         assert!(matches!(
             error,
             StartError::NewerFormat {
-                found: 3,
-                supported: 2,
+                found: 99,
+                supported: VERSION,
                 ..
             }
         ));

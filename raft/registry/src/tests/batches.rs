@@ -437,6 +437,7 @@ fn uploads_have_a_limit_and_lost_copies_are_found() {
     let targets: Vec<_> = missing.iter().map(|it| (it.length, it.target.0)).collect();
     assert_eq!(targets, [(100, 2)]);
     let copied = PutCopies {
+        attempt: 1,
         of: Some(put_copies::Of::Sha256(vec![2; 32])),
         nodes: vec![1, 2],
     };
@@ -577,6 +578,7 @@ fn without_proof_of_death_a_batch_keeps_its_locks_and_does_not_restart() {
         ..LockOwner::default()
     };
     bench.done(Kind::SyncLocks(SyncLocks {
+        writes: Vec::new(),
         owner: Some(owner.clone()),
     }));
     bench.done(Kind::EndBatch(EndBatch {

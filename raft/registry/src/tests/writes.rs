@@ -86,7 +86,7 @@ impl Bench {
         self.jobs(start(&[1])) == [1]
     }
 
-    fn outcome(&self) -> (&str, Written) {
+    fn failure(&self) -> (&str, Written) {
         (self.error_class(1), self.statement(1).written())
     }
 }
@@ -107,7 +107,7 @@ fn attack_1_a_grant_outlasts_its_lock() {
     bench.done(death());
     assert_eq!(bench.registry.locks().count(), 0);
     bench.loses_server();
-    assert_eq!(bench.outcome(), UNKNOWN);
+    assert_eq!(bench.failure(), UNKNOWN);
     assert!(bench.error_message(1).contains("commit to s3a://b/t/, so"));
 }
 
@@ -140,11 +140,11 @@ fn attacks_2_to_4_only_the_current_attempt_gets_a_grant() {
 fn attack_5_no_grant_counts_only_for_a_guarded_write() {
     let mut bench = running();
     bench.loses_server();
-    assert_eq!(bench.outcome(), UNKNOWN);
+    assert_eq!(bench.failure(), UNKNOWN);
 
     let mut bench = guarded(None);
     bench.done(fail("a", 1, "ANY"));
-    assert_eq!(bench.outcome(), LOST);
+    assert_eq!(bench.failure(), LOST);
     assert!(!bench.asks(&attempt("spark-a"), Some("")));
 }
 
@@ -177,7 +177,7 @@ fn attack_8_a_write_runs_again_only_with_the_same_session_state() {
     assert!(!overtaken.asks(&attempt("spark-b"), Some("")));
 
     for bench in [changed, incomplete, overtaken] {
-        assert_eq!(bench.outcome(), LOST);
+        assert_eq!(bench.failure(), LOST);
     }
 }
 
@@ -205,7 +205,7 @@ fn attack_9_a_cancel_waits_for_the_outcome_of_a_commit() {
     let mut bench = guarded(Some("r"));
     bench.loses_server();
     bench.done(close("a"));
-    assert_eq!(bench.outcome(), UNKNOWN);
+    assert_eq!(bench.failure(), UNKNOWN);
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn attack_10_there_is_no_third_attempt() {
         "a late decision about the first"
     );
     assert!(bench.resolves(2, repeat()));
-    assert_eq!(bench.outcome(), LOST);
+    assert_eq!(bench.failure(), LOST);
 }
 
 #[test]

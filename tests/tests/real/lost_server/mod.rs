@@ -65,6 +65,7 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
     admin(&node, "settings set scheduler.slots 20")
         .await?
         .expect(0)?;
+    until_printed(&mut users, "ready", 1).await?;
     admin(&node, &format!("servers undrain {drained}"))
         .await?
         .expect(0)?;
