@@ -241,6 +241,8 @@ def attack_17_a_merge_is_found_while_its_server_lives(loss, format):
 def attack_19_another_writer_comes_before_a_late_commit_of_delta(loss):
     write = new_write(loss.user, "delta").run_to(COMMIT["delta"])
     yield LOST
+    # Waits until the session has moved. An earlier write could count as sent to the dead server.
+    loss.user.sql("SELECT 1")
     other = Write(loss.user, write.table).start()
     until("it waits for the lock", lambda: other.client.done() or "table" in loss.user.current(other.statement).get("waitingFor", {}))
     yield HEALED

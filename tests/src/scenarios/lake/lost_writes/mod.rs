@@ -41,6 +41,8 @@ const SPARK_SETTINGS: &[(&str, &str)] = &[
     ("spark.sql.codegen.wholeStage", "false"),
     ("spark.sql.codegen.factoryMode", "NO_CODEGEN"),
     ("spark.sql.ui.explainMode", "simple"),
+    // After a longer pause, a local Spark gives up its own executor, and exits ten minutes later.
+    ("spark.network.timeout", "1h"),
     // A client must not give up a request that is held.
     ("spark.hadoop.fs.s3a.connection.timeout", "15m"),
     ("spark.hadoop.fs.s3a.connection.request.timeout", "15m"),
