@@ -235,7 +235,7 @@ libra:
 spark:
   # Spark Connect servers, for the first start; later changes: `libra admin servers`.
   remote: ["sc://127.0.0.1:15002"]
-  # Program that gets the host of a silent Spark server and makes sure that it is off; exit code 0 is proof of death.
+  # Program that switches off the host of a silent Spark server; exit code 0 is proof of death.
   # fence-command:
   config:
     # FAIR or FIFO between pools.

@@ -198,6 +198,20 @@ groups:
         annotations:
           summary: "The stream {{ $labels.stream }} in the pool {{ $labels.pool }} has failed"
           description: Nothing starts it again. Its statement or batch has the error.
+      - alert: LibraBatchesRestartOften
+        expr: sum by (job) (increase(libra_batch_restarts_total[1h])) > 10
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Batches have restarted more than 10 times in an hour
+          description: "`libra batches show` has the cause of the last restart."
+      - alert: LibraBatchCannotRestart
+        expr: max by (job) (libra_batches_awaiting_proof) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: A batch cannot restart without proof that its program has ended
+          description: "Make sure that it has ended. Then cancel the batch, and submit it again."
       - alert: LibraMetastoreDown
         expr: max by (job) (libra_health_up{component="metastore"}) == 0
         for: 1m

@@ -344,6 +344,30 @@ tests:
             exp_annotations:
               summary: 'The stream orders in the pool etl has failed'
               description: 'Nothing starts it again. Its statement or batch has the error.'
+  - name: LibraBatchesRestartOften
+    interval: 15s
+    input_series:
+      - {series: 'libra_batch_restarts_total{job="libra",instance="a"}', values: '0+1x80'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: LibraBatchesRestartOften
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "ticket"}
+            exp_annotations:
+              summary: 'Batches have restarted more than 10 times in an hour'
+              description: '`libra batches show` has the cause of the last restart.'
+  - name: LibraBatchCannotRestart
+    interval: 15s
+    input_series:
+      - {series: 'libra_batches_awaiting_proof{job="libra",instance="a"}', values: '1x80'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: LibraBatchCannotRestart
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "ticket"}
+            exp_annotations:
+              summary: 'A batch cannot restart without proof that its program has ended'
+              description: 'Make sure that it has ended. Then cancel the batch, and submit it again.'
   - name: LibraMetastoreDown
     interval: 15s
     input_series:
@@ -496,6 +520,8 @@ tests:
       - {series: 'libra_stream_stalled_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '30x400'}
       - {series: 'libra_stream_lag_seconds{job="libra",instance="a",pool="etl",stream="orders"}', values: '60x400'}
       - {series: 'libra_stream_recent_failures{job="libra",instance="a",pool="etl",stream="orders"}', values: '0x400'}
+      - {series: 'libra_batches_awaiting_proof{job="libra",instance="a"}', values: '0x400'}
+      - {series: 'libra_batch_restarts_total{job="libra",instance="a"}', values: '0x400'}
       - {series: 'libra_health_up{job="libra",instance="a",component="metastore"}', values: '1x400'}
       - {series: 'libra_health_up{job="libra",instance="a",component="audit"}', values: '1x400'}
     alert_rule_test:
@@ -533,5 +559,7 @@ tests:
       - {eval_time: 100m, alertname: LibraStreamStalled, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraStreamLags, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraStreamFailed, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraBatchesRestartOften, exp_alerts: []}
+      - {eval_time: 100m, alertname: LibraBatchCannotRestart, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraMetastoreDown, exp_alerts: []}
       - {eval_time: 100m, alertname: LibraAuditFails, exp_alerts: []}

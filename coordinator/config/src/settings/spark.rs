@@ -27,7 +27,7 @@ pub struct Spark {
     /// Never empty.
     #[key(default = r#"["sc://127.0.0.1:15002"]"#, list = remotes)]
     pub remote: Vec<Remote>,
-    /// Program that gets the host of a silent Spark server and makes sure that it is off; exit code 0 is proof of death.
+    /// Program that switches off the host of a silent Spark server; exit code 0 is proof of death.
     #[key(one = some(local_file))]
     pub fence_command: Option<PathBuf>,
     /// FAIR or FIFO between pools.

@@ -99,7 +99,7 @@ fn rest(world: &World) -> Vec<Row> {
         ("GET /swagger-ui/{file=swagger-ui.css}", "", OPEN),
         ("POST /spark/servers/{id=none}", r#"{"driver": "a", "phase": "starting"}"#, OPEN),
         ("POST /spark/batches/{id=batch-1}", r#"{"driver": "a", "phase": "starting"}"#, OPEN),
-        ("POST /spark/batches/{id=batch-1}/locks", r#"{"process": "a", "sequence": 1, "locks": [], "knownVersion": 0}"#, "000000000"),
+        ("POST /spark/batches/{id=batch-1}/locks", r#"{"process": "a", "sequence": 1, "locks": [], "writes": [], "knownVersion": 0}"#, "000000000"),
         ("PUT /spark/batches/{id=batch-1}/log?offset=0", "", "000000000"),
         ("GET /spark/batches/{id=batch-1}/files/{name=a.py}", "", "000000000"),
         // Only nodes that launch Spark servers have this file.
