@@ -14,7 +14,7 @@ pub struct Stream {
     pub name: String,
     /// The number of the last completed micro-batch. It is -1 until the query has reported one.
     pub batch_id: i64,
-    /// When the query last completed a micro-batch, or found no new input. At first, when it started.
+    /// When the query last completed a micro-batch, or found no new input. Until then, this is its start time.
     pub last_progress_at: Timestamp,
     /// The rate at which rows arrived at that time.
     pub input_rows_per_second: f64,

@@ -146,7 +146,7 @@ pub trait Launcher: Send + Sync {
     /// program. `None` if the driver runs, its machine is only lost, or nobody answers: ask again later.
     ///
     /// Any node can ask. But a driver that [runs on a coordinator](runs_on_coordinator) is only seen from its machine.
-    /// On YARN, a call can start a JVM.
+    /// On YARN, a call is slow, because it can start a JVM.
     async fn proof_of_death(&self, _id: &str, _submission: &str) -> Option<String> {
         None
     }

@@ -18,7 +18,7 @@ pub(crate) struct Machine {
     boot: String,
     /// Containers share the boot, but not their process ids.
     namespace: String,
-    /// Stays after a reboot. It includes the node's id, because cloned machines can have the same id and name.
+    /// This id survives a reboot. It includes the node's id, because cloned machines can have the same id and name.
     host: String,
 }
 

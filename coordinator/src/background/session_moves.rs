@@ -2,7 +2,7 @@
 //! restarted, or is drained, and when the leader asks for a move because the server is full.
 //!
 //! A server has ended if it refuses connections: nobody listens at its port. A server that only gives no answer may still
-//! run statements, so its sessions wait until it is drained or proven dead. Only guarded writes do not wait that long.
+//! run statements, so its sessions wait until it is drained or proven dead. Sessions with guarded writes move after a timeout.
 //!
 //! **Invariant:** only sessions whose state is in the registry move. `apply` decides what happens to their statements.
 

@@ -180,7 +180,7 @@ impl Step<'_> {
         });
     }
 
-    /// Frees those locks of an attempt that is over under which it can no longer change anything.
+    /// Frees the locks of an ended attempt. A lock stays if the attempt could still change files under it.
     /// `is_decided`: its commit was found, or can no longer land.
     pub(super) fn free_locks_of(&mut self, write: &GuardedWrite, is_decided: bool) {
         let owner = self.registry.lock_owner(&write.process);

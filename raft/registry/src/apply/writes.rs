@@ -138,7 +138,7 @@ impl Step<'_> {
         !is_same
     }
 
-    /// Corrects an end by what the gate knows. That is final, because an ended statement gets no grant.
+    /// Corrects a reported outcome with the recorded grant. The result is final, because an ended statement gets no grant.
     pub(super) fn corrected_by_grant(statement: &StatementRecord, end: End) -> End {
         let Some(write) = &statement.write else {
             return end;
