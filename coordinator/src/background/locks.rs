@@ -23,8 +23,6 @@ use super::fencing::{FENCE_AFTER, fence};
 
 /// Time between two searches for new servers and lost owners, and the pause after a failed call.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// For this long, a request of a dead process is assumed to be on its way to an object store.
-const MAX_REQUEST_TIME: Duration = Duration::from_secs(60);
 /// Time between two questions to a server whether its predecessor has ended.
 const PROOF_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two calls to a server without a usable plug-in.
@@ -152,7 +150,11 @@ async fn free_lost_owners(service: &BackgroundService, before: &HeardAt) -> Opti
         let key = (owner.process.clone(), owner.sequence, is_dead);
         let since = before.get(&key).copied().unwrap_or_else(Instant::now);
         let timeout = if is_dead {
-            MAX_REQUEST_TIME
+            let waits = owner
+                .locks
+                .iter()
+                .map(|it| Duration::from_millis(it.late_request_ms));
+            waits.fold(LOCK_TIMEOUT, Duration::max)
         } else {
             LOCK_TIMEOUT
         };

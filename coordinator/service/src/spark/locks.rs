@@ -194,7 +194,7 @@ impl BackgroundService {
         Ok(())
     }
 
-    /// Frees the locks of a process that has ended. With `silent_since`, only those without a commit grant.
+    /// Frees the locks of a process that has ended. With `silent_since`, those with a commit grant stay, unless `owner` is dead.
     ///
     /// # Errors
     /// When there is no leader.
@@ -258,6 +258,7 @@ fn free_command(owner: &LockOwner, silent_since: Option<u64>) -> command::Kind {
     command::Kind::FreeLocks(FreeLocks {
         process,
         silent_since,
+        have_requests_ended: owner.death.is_some(),
     })
 }
 

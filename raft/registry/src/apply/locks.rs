@@ -17,6 +17,8 @@ use super::{Outcome, Step, done, malformed};
 const MAX_FOLDERS: usize = 4_096;
 /// A batch runs a user's code, which could invent processes.
 const MAX_PROCESSES_PER_SERVER: usize = 64;
+/// Otherwise the code of a batch could leave a lock that nobody can free.
+const MAX_LATE_REQUEST_MS: u64 = 3_600_000;
 /// A commit can change thousands of partitions outside of its table's folder.
 const MAX_NAMES_IN_ERROR: usize = 5;
 
@@ -71,9 +73,11 @@ impl Step<'_> {
         let mut before = earlier.locks;
         let mut locks = Vec::new();
         for (lock, job) in reported.locks.iter().zip(jobs) {
+            let late_request_ms = lock.late_request_ms.min(MAX_LATE_REQUEST_MS);
             let is_same = |it: &Lock| it.id == lock.id && [0, it.ticket].contains(&lock.ticket);
             if let Some(position) = before.iter().position(is_same) {
                 let mut known = before.swap_remove(position);
+                known.late_request_ms = late_request_ms;
                 known.has_grant |= lock.has_grant && !refused.contains(&&lock.attempt);
                 locks.push(known);
             } else if lock.ticket == 0 {
@@ -83,6 +87,7 @@ impl Step<'_> {
                     ticket,
                     job,
                     requested_at_ms: self.now,
+                    late_request_ms,
                     ..lock.clone()
                 });
             }
@@ -161,7 +166,7 @@ impl Step<'_> {
             proof: command.proof.clone(),
             at_ms: self.now,
         });
-        self.free_locks_of_dead(&command.process, is_on_remote_commit_file);
+        self.free_locks_of_dead(&command.process, outlasts_death);
         Ok(done(true))
     }
 
@@ -189,7 +194,7 @@ impl Step<'_> {
             // Without a grant, an attempt can still be deleting the leftovers of a dead writer.
             let is_unused = !write.has_grant && (!it.has_grant || it.name.is_empty());
             it.attempt == write.attempt
-                && (is_unused || (is_dead && (is_decided || !is_on_remote_commit_file(it))))
+                && (is_unused || (is_dead && (is_decided || !outlasts_death(it))))
         });
     }
 
@@ -203,7 +208,9 @@ impl Step<'_> {
 
     pub(super) fn free_locks(&mut self, command: &FreeLocks) -> Outcome {
         let owner = self.registry.lock_owner(&command.process);
-        if owner.is_some_and(|it| it.death.is_some() && Some(it.sequence) == command.silent_since) {
+        let is_dead =
+            owner.is_some_and(|it| it.death.is_some() && Some(it.sequence) == command.silent_since);
+        if is_dead && command.have_requests_ended {
             self.free_locks_of_dead(&command.process, |_| false);
             return Ok(done(true));
         }
@@ -222,9 +229,8 @@ impl Step<'_> {
     }
 }
 
-/// Delta writes such a file unconditionally. So a late request of a dead process would overwrite the next writer's commit.
-fn is_on_remote_commit_file(lock: &Lock) -> bool {
-    lock.name.contains("/_delta_log/") && !lock.name.starts_with("file:")
+fn outlasts_death(lock: &Lock) -> bool {
+    lock.late_request_ms > 0
 }
 
 fn raise_versions(versions: &mut FolderVersions, ended: Vec<Lock>) {

@@ -59,6 +59,7 @@ fn free(process: &str, silent_since: Option<u64>) -> Kind {
     Kind::FreeLocks(FreeLocks {
         process,
         silent_since,
+        have_requests_ended: false,
     })
 }
 
@@ -183,20 +184,29 @@ fn a_forgotten_folder_never_gets_an_earlier_version() {
 #[test]
 fn the_lock_on_a_commit_file_in_an_object_store_outlasts_the_death_of_its_owner() {
     let mut bench = bench();
-    let locks = ["s3a://b/t/_delta_log/1.json", "s3a://b/u/"].map(|name| Lock {
-        has_grant: true,
-        ..lock(name, true)
-    });
+    let locks = [("s3a://b/t/_delta_log/1.json", 60_000), ("s3a://b/u/", 0)].map(
+        |(name, late_request_ms)| Lock {
+            late_request_ms,
+            has_grant: true,
+            ..lock(name, true)
+        },
+    );
     bench.done(sync("a", 1, locks));
     bench.done(Kind::RecordDeath(RecordDeath {
         process: "a".to_owned(),
         proof: "any".to_owned(),
     }));
+    // The leader has proposed this timeout before it knew of the death.
+    bench.done(free("a", Some(1)));
     assert_eq!(
         Vec::from_iter(answer(&bench, "a").locks.iter().map(|it| it.ticket)),
         [1]
     );
-    bench.done(free("a", Some(1)));
+    bench.done(Kind::FreeLocks(FreeLocks {
+        process: "a".to_owned(),
+        silent_since: Some(1),
+        have_requests_ended: true,
+    }));
     assert_eq!(answer(&bench, "a").locks, []);
 }
 

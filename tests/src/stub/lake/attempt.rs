@@ -195,6 +195,10 @@ impl Attempt {
                     is_exclusive: true,
                     operation: self.key.1.clone(),
                     attempt: self.name.clone(),
+                    late_request_ms: match self.write.format {
+                        Format::DeltaOnS3 => super::MAX_REQUEST_TIME.as_millis() as u64,
+                        _ => 0,
+                    },
                     ..Lock::default()
                 })
             })

@@ -44,6 +44,10 @@ public final class DeltaCommits {
             ? List.of()
             : List.of(Errors.orThrow(() -> ClusterLock.take(name, true)));
     try {
+      // Delta writes the file unconditionally, so a late request would overwrite the next commit.
+      if (!name.startsWith("file:")) {
+        ClusterLock.inRegistry(locks).forEach(it -> it.outlastDeathBy(Receipt.lateRequestMs(file)));
+      }
       WriteGate.awaitGrant(
           ClusterLock.inRegistry(locks),
           () -> DeltaReceipt.of(file, log.firstLine().get(), log.conf()));

@@ -38,9 +38,13 @@ interface Receipt {
 
   /** Returns whether the writer has been dead for longer than a request to this place can take. */
   static boolean haveRequestsEnded(Long deadForMs, Path place) {
+    return deadForMs != null && deadForMs >= lateRequestMs(place);
+  }
+
+  /** Returns how long a request of a dead process to this place can still take effect. */
+  static long lateRequestMs(Path place) {
     long byDefault = "file".equals(place.toUri().getScheme()) ? 5 : 60;
-    long seconds = SparkEnv.get().conf().getLong(LATE_REQUEST_KEY, byDefault);
-    return deadForMs != null && deadForMs >= TimeUnit.SECONDS.toMillis(seconds);
+    return TimeUnit.SECONDS.toMillis(SparkEnv.get().conf().getLong(LATE_REQUEST_KEY, byDefault));
   }
 
   /** Loads a table without the catalog's cache. Returns null if there is no such table. */

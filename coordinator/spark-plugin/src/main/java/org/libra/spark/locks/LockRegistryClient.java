@@ -240,6 +240,7 @@ public final class LockRegistryClient {
     private final List<String> changes;
     private boolean hasGrant;
     private long ticket;
+    private long lateRequestMs;
 
     /** The sequence number of this lock's last change. Answers to older reports are ignored. */
     private long changedIn = id;
@@ -257,7 +258,7 @@ public final class LockRegistryClient {
 
     private LockMessages.RequestedLock toMessage() {
       return new LockMessages.RequestedLock(
-          id, name, isExclusive, operation, attempt, hasGrant, changes, ticket);
+          id, name, isExclusive, operation, attempt, hasGrant, changes, ticket, lateRequestMs);
     }
 
     private void update(QueuedLock queued) {
@@ -292,6 +293,13 @@ public final class LockRegistryClient {
         await(() -> ticket != 0 && answeredSequence >= changedIn, Long.MAX_VALUE);
       }
       checkStillHeld();
+    }
+
+    /** Lets the lock outlast the death of this process. Call this before the grant. */
+    public void outlastDeathBy(long milliseconds) {
+      synchronized (LockRegistryClient.this) {
+        lateRequestMs = milliseconds;
+      }
     }
 
     public LockRegistryClient client() {

@@ -39,6 +39,7 @@ public final class LockMessages {
    * @param hasGrant whether the lock holder is about to change files, so the lock must not time out
    * @param changes the folders that get a new version when the lock is released
    * @param ticket the lock's queue number, once the lock is granted; 0 until then
+   * @param lateRequestMs how long the lock must outlast the death of this process
    */
   public record RequestedLock(
       long id,
@@ -48,7 +49,8 @@ public final class LockMessages {
       String attempt,
       boolean hasGrant,
       List<String> changes,
-      long ticket) {}
+      long ticket,
+      long lateRequestMs) {}
 
   /**
    * The registry's answer to a {@link ProcessReport}. {@code process} and {@code sequence} identify
