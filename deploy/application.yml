@@ -79,6 +79,8 @@ libra:
     replicas: 2
     # Whether equal queries share a result while nothing has changed.
     reuse: true
+    # Promises that only this cluster changes tables, so that hits need no Spark.
+    sole-writer: false
   history:
     # How many days ended statements can be found, without their results.
     days: 30

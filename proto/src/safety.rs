@@ -49,11 +49,21 @@ pub enum Safety {
     WriteGate,
     /// A missing commit is blocked before its write runs again. Off: the death of its server is enough.
     CommitBarrier,
+    /// The end of a write ends the shortcuts of its table. Off: its commit grant does.
+    RevisionAtEnd,
+    /// A batch suspends and ends all shortcuts. Off: it leaves them alone.
+    BatchIsWriter,
+    /// A hand-over of owners suspends and ends all shortcuts. Off: it leaves them alone.
+    HandOverIsWriter,
+    /// A session with an unreported change has no shortcuts. Off: its last known state counts.
+    SessionReport,
+    /// Snapshots have the revisions that end shortcuts. Off: a node that reads one counts anew.
+    ReplicatedRevision,
 }
 
 impl Safety {
     /// All safety mechanisms.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 15] = [
         Self::EpochCheck,
         Self::SyncBeforeAck,
         Self::ReadIndex,
@@ -64,6 +74,11 @@ impl Safety {
         Self::SlotReferee,
         Self::WriteGate,
         Self::CommitBarrier,
+        Self::RevisionAtEnd,
+        Self::BatchIsWriter,
+        Self::HandOverIsWriter,
+        Self::SessionReport,
+        Self::ReplicatedRevision,
     ];
 
     /// The mechanism's name in the environment variable, on command lines and in reports.
@@ -79,6 +94,11 @@ impl Safety {
             Self::SlotReferee => "slot-referee",
             Self::WriteGate => "write-gate",
             Self::CommitBarrier => "commit-barrier",
+            Self::RevisionAtEnd => "revision-at-end",
+            Self::BatchIsWriter => "batch-is-writer",
+            Self::HandOverIsWriter => "hand-over-is-writer",
+            Self::SessionReport => "session-report",
+            Self::ReplicatedRevision => "replicated-revision",
         }
     }
 

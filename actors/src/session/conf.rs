@@ -1,6 +1,7 @@
 //! Default settings of all Spark sessions. Settings that Spark refuses for a session are left out.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use libra_proto::admin::TaskReaper;
@@ -74,6 +75,11 @@ const REAPER_ENABLED: &str = "spark.task.reaper.enabled";
 const REAPER_TIMEOUT: &str = "spark.task.reaper.killTimeout";
 
 impl DefaultConf {
+    /// A hash of the settings. They come from this node's file, so they can differ between sessions.
+    pub(super) fn fingerprint(&self) -> u64 {
+        BuildHasherDefault::<DefaultHasher>::default().hash_one(&self.wanted)
+    }
+
     /// Creates the defaults from the configured `spark.config`.
     pub fn new(wanted: BTreeMap<String, String>) -> Self {
         Self {

@@ -114,14 +114,22 @@ pub(super) fn open(state: &mut State, to: &ActorRef<Message>, conf: Conf) {
         };
         let opened = async {
             cloned?;
-            let incarnation = defaults.open(&client, &spark_session_id, &conf.own).await?;
+            let mut incarnation = defaults.open(&client, &spark_session_id, &conf.own).await?;
             let session = client.session(&incarnation);
             let restored = session.restore_state(&conf.user, conf.state.as_deref(), is_clone);
-            let not_restored = restored.await?;
+            let restored = restored.await?;
+            // After a loss, the registry can list objects that the session lacks.
+            if let Some(whole) = restored
+                .as_ref()
+                .filter(|it| it.losses.is_empty() && !it.environment.is_empty())
+            {
+                incarnation.environment =
+                    format!("{}-{:x}", whole.environment, defaults.fingerprint());
+            }
             Ok(Opened {
                 incarnation,
-                keeps_state: not_restored.is_some(),
-                not_restored: not_restored.unwrap_or_default(),
+                keeps_state: restored.is_some(),
+                not_restored: restored.unwrap_or_default().losses,
             })
         };
         let result = opened.await;

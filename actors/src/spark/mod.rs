@@ -57,7 +57,7 @@ pub use pushed_state::{
     StateSource,
 };
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
-pub use session_state::unknown_changes;
+pub use session_state::{Restored, unknown_changes};
 pub use stream::{Body, Response, ResponseStream};
 pub use streaming::{StreamState, started};
 

@@ -58,6 +58,8 @@ pub(super) struct Opened {
     /// False if the plug-in cannot record the state of this session.
     pub(super) is_tracked: bool,
     pub(super) not_restored: Vec<NotRestored>,
+    /// A hash of the settings and the release of the server. Empty if it allows no shortcuts.
+    pub(super) environment: String,
 }
 
 /// An object that could not be restored.

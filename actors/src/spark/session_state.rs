@@ -22,11 +22,19 @@ const CHANGES_LIMIT: Duration = Duration::from_secs(60);
 /// The same for a move. The session's calls are refused meanwhile, and a failed move is tried again.
 const HAND_OVER_LIMIT: Duration = Duration::from_secs(3);
 
+/// The outcome of [`SparkSession::restore_state`].
+#[derive(Debug, Default)]
+pub struct Restored {
+    /// The objects that could not be restored, with the reasons. Empty if there are none.
+    pub losses: String,
+    /// A hash of the settings and the release of the server. Empty if it allows no shortcuts.
+    pub environment: String,
+}
+
 impl SparkSession {
     /// Restores the state that the session had in another Spark session. From then on, the plug-in records changes.
     /// `user` owns the views and functions. `is_clone` means that the state comes from another session, which stays
-    /// open. Returns the objects that could not be restored, with the reasons. Returns `None` if Spark has no plug-in
-    /// that can restore a state.
+    /// open. Returns `None` if Spark has no plug-in that can restore a state.
     ///
     /// # Errors
     /// When Spark gives no answer in time, or the session is gone.
@@ -35,7 +43,7 @@ impl SparkSession {
         user: &str,
         state: Option<&SessionStateRecord>,
         is_clone: bool,
-    ) -> Result<Option<String>, SparkError> {
+    ) -> Result<Option<Restored>, SparkError> {
         let objects = state.into_iter().flat_map(|state| &state.objects);
         let request = Open {
             act_as: user.to_owned(),
@@ -48,16 +56,24 @@ impl SparkSession {
         let opened = self
             .client()
             .call_plugin::<Option<Opened>>(call, RESTORE_LIMIT);
-        let failed = match opened.await? {
-            Some(Some(opened)) if opened.is_tracked => opened.not_restored,
+        let opened = match opened.await? {
+            Some(Some(opened)) if opened.is_tracked => opened,
             Some(None) => return Err(self.is_gone()),
             Some(Some(_)) | None => return Ok(None),
         };
-        if state.is_some_and(|state| state.too_large) {
-            return Ok(Some("its state was too large to keep".to_owned()));
-        }
-        let failed = failed.iter().map(|it| format!("{}: {}", it.what, it.why));
-        Ok(Some(failed.collect::<Vec<_>>().join("; ")))
+        let losses = if state.is_some_and(|state| state.too_large) {
+            "its state was too large to keep".to_owned()
+        } else {
+            let failed = opened
+                .not_restored
+                .iter()
+                .map(|it| format!("{}: {}", it.what, it.why));
+            failed.collect::<Vec<_>>().join("; ")
+        };
+        Ok(Some(Restored {
+            losses,
+            environment: opened.environment,
+        }))
     }
 
     /// Asks the plug-in what has changed in the session since the state `known`. The session must have been opened with

@@ -50,7 +50,7 @@ pub use session::{
 };
 pub use setting::ChangeSettingsRequest;
 pub use size::{readable_bytes, readable_count, readable_duration};
-pub use statement::{Error, Progress, QueryContext, Statement, WaitingFor, Written};
+pub use statement::{Error, Progress, QueryContext, ReusedBy, Statement, WaitingFor, Written};
 pub use statement_list::StatementList;
 pub use stream::Stream;
 pub use time::Timestamp;

@@ -122,6 +122,16 @@ pub struct Statement {
     /// True if the statement got the result of an equal query, so that Spark did not run it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reused: Option<bool>,
+    /// Who has found that result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reused_by: Option<ReusedBy>,
+    /// Set if only the pool's `maxStalenessSeconds` has allowed the hit. The result has all writes that are older.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result_age_seconds: Option<f64>,
+    /// Why the query needed Spark although shortcuts are on. Absent for a new query, and after a change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "it reads a clock")]
+    pub no_shortcut: Option<String>,
     /// The id of that query, if the caller may see it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(example = "job-17")]
@@ -255,6 +265,16 @@ pub struct QueryContext {
     pub summary: String,
 }
 
+/// Who has found the earlier result for a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ReusedBy {
+    /// The coordinators have answered alone.
+    Coordinator,
+    /// Spark has analysed the query, and skipped its execution.
+    Spark,
+}
+
 impl Statement {
     /// Converts a statement's registry record, and hides the secrets in its texts. `owner` is the current owner of the
     /// session. The caller adds `result`, `waiting_for`, `spark_busy`, `reused_from`, and two fields that only the owner
@@ -300,6 +320,19 @@ impl Statement {
             streams: record.streams.iter().map(Stream::from).collect(),
             reused: record.reused_from().map(|_| true),
             reused_from: None,
+            reused_by: record.reused_from().map(|_| {
+                if record.is_shortcut_hit() {
+                    ReusedBy::Coordinator
+                } else {
+                    ReusedBy::Spark
+                }
+            }),
+            result_age_seconds: record
+                .reuse
+                .as_ref()
+                .and_then(|it| it.age_ms)
+                .map(|ms| ms as f64 / 1e3),
+            no_shortcut: record.shortcut_obstacle().map(str::to_owned),
             not_reused: record.why_not_reused().map(str::to_owned),
             error: record.error.as_ref().map(Error::of),
             result: None,

@@ -68,6 +68,9 @@ impl Nodes {
             let mut command = Command::new(libra);
             command.arg("serve");
             add_configuration(&mut command, options);
+            if settings.has_own_catalog && options.warehouse.is_none() {
+                command.arg("--default=libra.results.sole-writer=true");
+            }
             let mut set = |key: &str, value: String| {
                 command.arg("--set").arg(format!("{key}={value}"));
             };

@@ -38,6 +38,8 @@ pub(crate) struct Settings {
     /// The Spark settings for the shared catalog: from `spark.catalog` in Libra's configuration, or from
     /// [`Settings::use_catalog`]. Empty without a shared catalog.
     pub(crate) catalog: Vec<(String, String)>,
+    /// Whether `libra dev` runs the metastore itself.
+    pub(crate) has_own_catalog: bool,
     /// Key and value of each setting in `spark.config`.
     pub(crate) conf: Vec<(String, String)>,
 }
@@ -98,6 +100,7 @@ impl Settings {
     /// Lets Spark use a metastore at this address, with its tables in this folder.
     pub(crate) fn use_catalog(&mut self, (metastore, warehouse): (String, String)) {
         self.catalog = crate::programs::catalog_conf(metastore, warehouse).into();
+        self.has_own_catalog = true;
     }
 
     fn from_json(json: &Value) -> Option<Self> {
@@ -127,6 +130,7 @@ impl Settings {
                 "FAIR"
             },
             catalog: map("catalog")?,
+            has_own_catalog: false,
             conf: map("conf")?,
         })
     }
@@ -136,6 +140,10 @@ impl Settings {
 pub(crate) fn add_configuration(command: &mut Command, options: &Options) {
     if options.elastic {
         command.args(ELASTIC_GROUP.map(|it| format!("--default=spark.server-groups.default.{it}")));
+    }
+    if options.spark_remote.is_none() {
+        // Spark 4.3 then runs a query of one small file without a shuffle.
+        command.arg("--default=spark.config.spark.sql.optimizer.singleTaskExecution.enabled=true");
     }
     if let Some(file) = &options.config {
         command.arg("--config").arg(file);

@@ -2,7 +2,7 @@
 
 use libra_proto::admin::{
     ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, Node, NodeReply, NodeState,
-    Promise, ServerGroup, TableLock,
+    Promise, ServerGroup, ShortcutBlocker, TableLock,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -14,6 +14,7 @@ pub struct Facts {
     /// Which promises hold on each Spark server.
     pub promises: Vec<Promise>,
     pub locks: Vec<TableLock>,
+    pub shortcut_blockers: Vec<ShortcutBlocker>,
     pub server_groups: Vec<ServerGroup>,
 }
 
@@ -132,6 +133,7 @@ impl Facts {
             cluster,
             promises,
             locks: gathered.locks,
+            shortcut_blockers: gathered.shortcut_blockers,
             server_groups: gathered.server_groups,
         }
     }

@@ -140,7 +140,7 @@ fn has_recent_end(registry: &Registry, server: &str, now_ms: u64) -> bool {
     registry
         .ended_from(from, usize::MAX)
         .iter()
-        .any(|it| it.server == server)
+        .any(|it| it.server == server && !it.is_shortcut_hit())
 }
 
 /// Makes the commands for one group.

@@ -60,10 +60,10 @@ impl PoolMetrics {
         let _ = failed.with_label_values(&[SPARK_ERROR]);
         let reuse = counter(
             "libra_result_reuse_total",
-            "Queries that succeeded while reuse was on, by outcome: hit, miss or refused",
+            "Queries that succeeded while reuse was on, by outcome: shortcut, hit, miss or refused",
             &["outcome"],
         )?;
-        for outcome in ["hit", "miss", "refused"] {
+        for outcome in ["shortcut", "hit", "miss", "refused"] {
             let _ = reuse.with_label_values(&[outcome]);
         }
         Ok(Self {
@@ -144,6 +144,7 @@ impl PoolMetrics {
                 }
                 if statement.reuse.is_some() && statement.state() == StatementState::Succeeded {
                     let outcome = match (statement.reused_from(), statement.reuse_refusal()) {
+                        _ if statement.is_shortcut_hit() => "shortcut",
                         (Some(_), _) => "hit",
                         (None, None) => "miss",
                         (None, Some(_)) => "refused",

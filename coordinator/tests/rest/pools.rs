@@ -1,10 +1,11 @@
 //! Limits of each statement in a pool, who may use a pool, and whose default pool it is.
 
 use libra_proto::registry::Members;
+use libra_proto::types::JobId;
 use serde_json::{Value, json};
 
 use crate::rest::client::Client;
-use crate::rest::node::{TestNode, guarded};
+use crate::rest::node::{TestNode, guarded, operator};
 
 const POOL: &str = "/api/v1/pools/interactive";
 
@@ -88,4 +89,28 @@ async fn members_that_are_set_for_a_pool_count_before_those_of_the_file() {
     let everybody = r#"{"groups":[]}"#;
     admin.patch(POOL, everybody).await;
     assert!(pools_of(&ann).await.0);
+}
+
+#[tokio::test]
+async fn a_second_attempt_gets_only_the_groups_and_pools_that_its_user_still_has() {
+    let node = TestNode::with_users().await;
+    let (admin, ann) = (
+        node.user_with_role("root", "admin").await,
+        node.user("ann").await,
+    );
+    let members = r#"{"groups":["etl"],"defaultForUsers":["ann"]}"#;
+    node.add_to_group("ann", "etl").await;
+    admin.patch(POOL, members).await.assert_status(200);
+    let job = JobId(ann.submit("INSERT INTO t VALUES (1)").await);
+    let statement = node.service.view(|it| it.statement(job).cloned()).unwrap();
+    let access = || node.service.access_for_second_attempt(&statement);
+
+    node.add_to_group("ann", "later").await;
+    assert_eq!(access().unwrap().groups, ["etl"]);
+    node.service
+        .users
+        .remove_members(&operator(), "etl", &["ann".to_owned()])
+        .await
+        .unwrap();
+    assert!(access().unwrap_err().contains("interactive"));
 }

@@ -74,6 +74,15 @@ impl FieldTable for PoolRecord {
             set: |pool, value| pool.max_read_bytes = typed(value),
         },
         Field {
+            name: "maxStalenessSeconds",
+            label: "Oldest reused result (seconds)",
+            help: "For this long, a query gets its last result without Spark, and can miss running and outside writes",
+            kind: Kind::Limit { max: MAX },
+            if_missing: Reset,
+            get: |pool| limit(pool.max_staleness_seconds),
+            set: |pool, value| pool.max_staleness_seconds = typed(value),
+        },
+        Field {
             name: "reservedSlots",
             label: "Reserved slots",
             help: "Slots of each Spark server that no other pool takes. The pool `interactive` has 1 by default",

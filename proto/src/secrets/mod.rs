@@ -6,6 +6,7 @@
 mod names;
 mod statement;
 mod text;
+mod values;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use statement::StatementSecrets;
 
 pub use names::{add_pattern, check_pattern, is_secret};
 pub use text::{REDACTED, redact};
+pub use values::without_values;
 
 /// Returns the value of the setting `name`, with its secrets replaced.
 pub fn redact_setting<'a>(name: &str, value: &'a str) -> Cow<'a, str> {

@@ -4,6 +4,7 @@
 mod blocks;
 mod effects;
 mod script;
+mod shortcuts;
 
 pub(crate) use effects::words;
 pub use effects::{
@@ -11,6 +12,7 @@ pub use effects::{
     only_reads,
 };
 pub use script::{Script, split};
+pub use shortcuts::{is_connection_setup, query_hash};
 
 /// Keywords that auto-completion offers, separated by spaces.
 pub const KEYWORDS: &str = "\

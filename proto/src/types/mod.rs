@@ -20,6 +20,7 @@ mod reuse;
 mod servers;
 mod session_state;
 mod setting;
+mod shortcuts;
 mod streams;
 mod totals;
 mod transitions;
@@ -54,4 +55,4 @@ pub use users::sorted_names;
 
 /// The version of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`). Both sides must have
 /// the same one.
-pub const PLUGIN_PROTOCOL: u32 = 3;
+pub const PLUGIN_PROTOCOL: u32 = 4;

@@ -20,6 +20,8 @@ pub struct ReuseRequest {
     pub followed_pools: Vec<String>,
     /// An operation with an equal query that has left no result; or empty.
     pub ignored_operation: String,
+    /// Whether the report should have the terms of a shortcut.
+    pub wants_shortcut: bool,
 }
 
 impl ReuseReport {

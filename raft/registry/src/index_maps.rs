@@ -22,13 +22,13 @@ pub(super) fn edit<T: Default + PartialEq>(
     }
 }
 
-/// Like [`edit`], for maps with a set for each node or statement.
-pub(super) fn edit_at<T>(
-    map: &mut BTreeMap<u64, BTreeSet<T>>,
-    id: u64,
+/// Like [`edit`], for maps with a set for each key.
+pub(super) fn edit_at<K: Ord + Clone, T>(
+    map: &mut BTreeMap<K, BTreeSet<T>>,
+    id: K,
     change: impl FnOnce(&mut BTreeSet<T>),
 ) {
-    let set = map.entry(id).or_default();
+    let set = map.entry(id.clone()).or_default();
     change(set);
     if set.is_empty() {
         map.remove(&id);

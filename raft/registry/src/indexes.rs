@@ -35,6 +35,17 @@ pub(super) struct SessionJobs {
     pub(super) active: BTreeSet<JobId>,
     pub(super) running: BTreeSet<JobId>,
     pub(super) cleanups: BTreeSet<JobId>,
+    /// Number of queued and running statements that may change the session's state.
+    pub(super) changing_state: u64,
+}
+
+/// Ended statements that share the limits of the retention.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Retained {
+    /// By the time of their end.
+    pub(super) jobs: BTreeSet<(u64, JobId)>,
+    /// Size of their texts, in bytes.
+    pub(super) code_bytes: u64,
 }
 
 /// The statements of one pool on one server.
@@ -117,7 +128,7 @@ pub(super) struct Indexes {
     pub(super) batches: BatchIndex,
     /// The statements whose results can be reused, by the hash of their query.
     pub(super) reusable: BTreeMap<String, BTreeSet<JobId>>,
-    /// For each statement, those that have got its result or wait for it.
+    /// For each statement, those that have got its result or its shortcut, or wait for it.
     pub(super) dependents: BTreeMap<u64, BTreeSet<JobId>>,
     /// Size of all results that are stored in the registry itself, in bytes.
     pub(super) inline_bytes: u64,
@@ -130,8 +141,13 @@ pub(super) struct Indexes {
     pub(super) queued: u64,
     pub(super) running: u64,
     pub(super) queued_bytes: u64,
-    /// Size of the texts of all ended statements, in bytes.
-    pub(super) ended_code_bytes: u64,
+    /// Hits of shortcuts are retained apart, so that a flood of them displaces no other statement.
+    pub(super) retained_hits: Retained,
+    pub(super) retained_others: Retained,
+    /// The statements that have left a shortcut, by its address.
+    pub(super) shortcuts: BTreeMap<Vec<u8>, BTreeSet<JobId>>,
+    /// The running statements that are writers.
+    pub(super) writers: BTreeSet<JobId>,
 }
 
 impl Indexes {
@@ -221,6 +237,9 @@ impl Indexes {
                     put(&mut jobs.running, job, present);
                 });
                 count(&mut self.running, 1, present);
+                if statement.is_writer() {
+                    put(&mut self.writers, job, present);
+                }
                 if holds_slot(statement) {
                     self.with_pool(&statement.pool, |pool| count(&mut pool.running, 1, present));
                     self.mark_slot(&statement.server, &statement.pool, present);
@@ -239,17 +258,14 @@ impl Indexes {
                 }
             }
             StatementState::Succeeded | StatementState::Failed | StatementState::Cancelled => {
-                put(&mut self.ended, (statement.completed_at_ms, job), present);
-                if statement.usage_at_ms != 0 {
-                    put(&mut self.with_usage, (statement.usage_at_ms, job), present);
-                }
-                let code_bytes = text_bytes(statement);
-                count(&mut self.ended_code_bytes, code_bytes, present);
+                self.mark_ended(statement, present);
                 self.mark_result(statement, present);
             }
             StatementState::Unspecified => {}
         }
-        if let Some(other) = statement.reused_from().or(statement.followed_job()) {
+        let source = statement.reused_from().or(statement.followed_job());
+        let confirmed = statement.shortcut_taken().filter(|it| Some(*it) != source);
+        for other in source.into_iter().chain(confirmed) {
             edit_at(&mut self.dependents, other.0, |jobs| {
                 put(jobs, job, present)
             });
@@ -258,6 +274,11 @@ impl Indexes {
             edit(&mut self.users, &statement.user, |user| {
                 count(&mut user.active, 1, present);
             });
+            if statement.may_change_session() {
+                self.with_session(&statement.session_id, |jobs| {
+                    count(&mut jobs.changing_state, 1, present)
+                });
+            }
         }
         if !statement.state().has_ended()
             && !has_intent(statement)
@@ -350,7 +371,32 @@ impl Indexes {
         count(&mut self.state_bytes, state.encoded_len() as u64, present);
     }
 
+    fn mark_ended(&mut self, statement: &StatementRecord, present: bool) {
+        let (end_ms, job, is_hit) = (
+            statement.completed_at_ms,
+            JobId(statement.job),
+            statement.is_shortcut_hit(),
+        );
+        put(&mut self.ended, (end_ms, job), present);
+        // Most hits have their usage from the start, so the history need not get them again.
+        if statement.usage_at_ms != 0 && !(is_hit && statement.usage_at_ms == end_ms) {
+            put(&mut self.with_usage, (statement.usage_at_ms, job), present);
+        }
+        let retained = if is_hit {
+            &mut self.retained_hits
+        } else {
+            &mut self.retained_others
+        };
+        put(&mut retained.jobs, (end_ms, job), present);
+        count(&mut retained.code_bytes, text_bytes(statement), present);
+    }
+
     fn mark_result(&mut self, statement: &StatementRecord, present: bool) {
+        if let Some(shortcut) = statement.shortcut_terms().and(statement.shortcut.as_ref()) {
+            edit_at(&mut self.shortcuts, shortcut.address.clone(), |jobs| {
+                put(jobs, JobId(statement.job), present)
+            });
+        }
         let inline = statement.result.as_ref().map_or(0, |it| it.inline.len());
         count(&mut self.inline_bytes, inline as u64, present);
         if let Some(reuse) = statement.active_reuse().filter(|it| !it.key.is_empty()) {

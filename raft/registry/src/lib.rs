@@ -29,6 +29,7 @@ mod retention;
 mod reuse;
 mod revive;
 mod servers;
+mod shortcuts;
 mod snapshot;
 mod state;
 mod statement_limits;
@@ -36,6 +37,7 @@ mod streams;
 mod update;
 mod users;
 mod waiting;
+mod writers;
 
 #[cfg(any(test, feature = "simulation"))]
 mod testing;

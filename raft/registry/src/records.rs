@@ -7,8 +7,8 @@ use std::sync::Arc;
 use libra_proto::registry::{
     BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, FolderVersions,
     GrantRecord, LockOwner, NodeRecord, PastKey as PastKeyRecord, PoolRecord, RequestRecord,
-    ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings,
-    SnapshotRecord, StatementRecord, StatementState, TokenRecord, UserRecord,
+    Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord,
+    Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord, UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
@@ -78,6 +78,7 @@ pub(super) struct Records {
     pub(super) lock_owners: BTreeMap<String, LockOwner>,
     /// `None` until the first node has registered.
     pub(super) folder_versions: Option<FolderVersions>,
+    pub(super) revisions: Revisions,
     /// Answered requests, by the log position of their command.
     pub(super) requests: BTreeMap<LogPosition, Arc<RequestRecord>>,
     /// The backup that is being restored, if there is one.

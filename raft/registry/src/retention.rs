@@ -6,6 +6,7 @@ use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{JobId, SessionId};
 
 use super::default_sessions::{counts_as_client, is_of_thrift, is_shared_default};
+use super::indexes::Retained;
 use super::records::text_bytes;
 use super::state::Registry;
 
@@ -138,6 +139,11 @@ impl Registry {
         self.index.ended.first().copied()
     }
 
+    /// End time of the oldest hit of a shortcut in the registry, if any.
+    pub fn first_ended_hit(&self) -> Option<u64> {
+        Some(self.index.retained_hits.jobs.first()?.0)
+    }
+
     /// All queued and running statements, and the statements that ended at `ended_from` (end time and job id) or
     /// later. Newest first.
     pub fn newer_than(&self, ended_from: (u64, JobId)) -> Vec<&Arc<StatementRecord>> {
@@ -175,11 +181,24 @@ impl Registry {
         limit: usize,
         code_bytes_kept: u64,
     ) -> Vec<JobId> {
-        let is_due = self.past_retention(self.index.ended.len(), now_ms);
-        let ended = self.index.ended.iter().enumerate();
-        let mut excess_bytes = self.index.ended_code_bytes.saturating_sub(code_bytes_kept);
+        let kinds = [&self.index.retained_others, &self.index.retained_hits];
+        let jobs = kinds
+            .into_iter()
+            .flat_map(|it| self.retirable_among(it, now_ms, code_bytes_kept));
+        jobs.take(limit).collect()
+    }
+
+    fn retirable_among(
+        &self,
+        retained: &Retained,
+        now_ms: u64,
+        code_bytes_kept: u64,
+    ) -> impl Iterator<Item = JobId> {
+        let is_due = self.past_retention(retained.jobs.len(), now_ms);
+        let ended = retained.jobs.iter().enumerate();
+        let mut excess_bytes = retained.code_bytes.saturating_sub(code_bytes_kept);
         ended
-            .take_while(|(position, (at, job))| {
+            .take_while(move |(position, (at, job))| {
                 let is_old = at.saturating_add(MIN_CODE_RETENTION_MS) <= now_ms;
                 let is_in_excess = excess_bytes > 0 && is_old;
                 let statement = self.records.statements.get(job);
@@ -189,8 +208,6 @@ impl Registry {
             })
             .map(|(_, (_, job))| *job)
             .filter(|job| !self.is_in_use(*job))
-            .take(limit)
-            .collect()
     }
 
     /// Whether an ended statement must stay: it has a clean-up, or other statements refer to its result.

@@ -34,6 +34,10 @@ impl Registry {
             stored_keys: keys.take(MAX_STORED_KEYS).collect(),
             followed_pools: pools.take(MAX_FOLLOWED_POOLS).collect(),
             ignored_operation: reuse.equal_operation_id.clone(),
+            wants_shortcut: statement
+                .shortcut
+                .as_ref()
+                .is_some_and(|it| !it.address.is_empty()),
         })
     }
 
@@ -59,11 +63,18 @@ impl Registry {
     ) -> impl Iterator<Item = (&'a str, &'a Arc<StatementRecord>)> + use<'a> {
         let jobs = self.index.reusable.get(query).into_iter().flatten().rev();
         jobs.filter_map(|job| {
-            let source = self.statement(*job)?;
-            let result = source.result.as_ref().filter(|it| !it.truncated)?;
-            let is_there =
-                !result.inline.is_empty() || result.holders.iter().any(|it| self.is_reachable(it));
-            is_there.then_some((source.reuse.as_ref()?.key.as_str(), source))
+            let source = self
+                .statement(*job)
+                .filter(|it| self.has_whole_result(it))?;
+            Some((source.reuse.as_ref()?.key.as_str(), source))
+        })
+    }
+
+    /// Whether a working node has all rows of the statement.
+    pub(super) fn has_whole_result(&self, statement: &StatementRecord) -> bool {
+        let result = statement.result.as_ref().filter(|it| !it.truncated);
+        result.is_some_and(|it| {
+            !it.inline.is_empty() || it.holders.iter().any(|it| self.is_reachable(it))
         })
     }
 }

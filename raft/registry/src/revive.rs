@@ -306,6 +306,8 @@ fn end_of(
         reuse.key.clear();
         reuse.followed_job = 0;
     }
+    // Its revision is one of the old cluster.
+    statement.shortcut = None;
     let is_own = statement.reused_from().is_none();
     if let Some(result) = statement.result.as_mut().filter(|_| is_own) {
         result.holders.clear();

@@ -277,10 +277,9 @@ impl Registry {
         demand
     }
 
-    /// When the session last opened or started a statement; 0 = never.
+    /// When the session last opened or started a statement in Spark; 0 = never.
     pub fn last_use_ms(&self, session: &SessionRecord) -> u64 {
-        let jobs = self.index.sessions.get(&session.session_id);
-        let last = jobs.and_then(|it| self.statement(*it.all.last()?));
+        let last = self.statement(JobId(session.last_spark_job));
         // A move is no use, so only the first Spark session counts.
         let first = session
             .incarnation

@@ -9,6 +9,7 @@ use libra_proto::registry::{
     self, BatchRecord, BatchState, CleanupRecord, RequestRecord, SessionRecord, SessionState,
     SnapshotHeader, SnapshotRecord, StagedPart, StatementRecord, StatementState,
 };
+use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, JobId, SessionId};
 use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
@@ -190,6 +191,7 @@ fn header(records: &Records) -> SnapshotHeader {
         chosen_settings: records.chosen_settings.clone(),
         last_batch: records.last_batch,
         last_server: records.last_server,
+        revisions: Some(records.revisions.clone()),
     }
 }
 
@@ -211,6 +213,11 @@ fn records_of(header: &SnapshotHeader, known_level: u32) -> Result<Records, Rest
         chosen_settings: header.chosen_settings.clone(),
         last_batch: header.last_batch,
         last_server: header.last_server,
+        revisions: header
+            .revisions
+            .clone()
+            .filter(|_| !safety::is_off(Safety::ReplicatedRevision))
+            .unwrap_or_default(),
         ..Records::default()
     })
 }

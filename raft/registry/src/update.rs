@@ -132,7 +132,10 @@ impl Registry {
     /// time of their own.
     pub(super) fn remove_statement(&mut self, job: JobId) {
         if let Some(statement) = self.records.statements.remove(&job) {
-            self.keep_key(&statement);
+            // A hit may be repeated, and a flood of their keys would displace those of writes.
+            if !statement.is_shortcut_hit() {
+                self.keep_key(&statement);
+            }
             let open = self.lets_start(&statement);
             self.index.mark_progress(&statement, open, false);
             self.index.mark_identity(&statement, false);

@@ -18,6 +18,7 @@ mod mcp;
 pub mod preemption;
 mod restarts;
 pub mod server_groups;
+pub mod shortcuts;
 mod steps;
 mod thrift;
 
@@ -52,6 +53,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<cluster::Prove>("prove"),
     entry::<restarts::Restarts>("restarts"),
     entry::<server_groups::ServerGroups>("server-groups"),
+    entry::<shortcuts::Shortcuts>("shortcuts"),
     entry::<thrift::Thrift>("thrift"),
 ];
 

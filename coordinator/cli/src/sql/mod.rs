@@ -49,7 +49,7 @@ pub(super) async fn sql(arguments: SqlArguments) -> Result<(), Failure> {
     }
     let result = match statements(&arguments) {
         Ok(Some(statements)) => run_all(&arguments, &statements).await,
-        Ok(None) => prompt::prompt(arguments).await,
+        Ok(None) => Box::pin(prompt::prompt(arguments)).await,
         Err(e) => Err(e),
     };
     result.map_err(|e| Failure::new(exit_code(&e), &e))

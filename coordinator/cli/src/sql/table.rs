@@ -118,7 +118,10 @@ pub(super) fn footer(statement: &Statement) -> String {
         .as_ref()
         .map_or(0, |result| result.row_count);
     let millis = statement.execution_time_ms.unwrap_or_default();
-    let reused = statement.reused.map_or("", |_| ", reused");
+    let reused = match statement.result_age_seconds {
+        Some(age) => format!(", reused, {age:.0} s old"),
+        None => statement.reused.map_or("", |_| ", reused").to_owned(),
+    };
     format!(
         "{} ({}.{:03} s{reused})",
         count(rows, "row"),

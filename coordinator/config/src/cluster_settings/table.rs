@@ -47,6 +47,7 @@ pub(super) const SETTINGS: &[Setting] = &[
     }),
     setting("results.replicas", |c| c.results.replicas.to_string()),
     setting("results.reuse", |c| c.results.reuse.to_string()),
+    setting("results.sole-writer", |c| c.results.sole_writer.to_string()),
     setting("history.days", |c| {
         (c.history.time.as_secs() / 86_400).to_string()
     }),
@@ -145,6 +146,7 @@ pub fn settings_of(config: &Config) -> Settings {
         running_batches: config.batches.max_running,
         uploaded_bytes: config.batches.upload_bytes,
         reuse_results: config.results.reuse,
+        sole_writer: config.results.sole_writer,
     }
 }
 
@@ -152,6 +154,7 @@ pub fn settings_of(config: &Config) -> Settings {
 pub(super) fn apply_settings(config: &mut Config, settings: &Settings) {
     config.session.mode = settings.mode();
     config.results.reuse = settings.reuse_results;
+    config.results.sole_writer = settings.sole_writer;
     config.scheduler.slots = settings.slots;
     config.scheduler.max_queued = settings.max_queued;
     config.session.max_sessions = settings.max_sessions;
@@ -211,6 +214,7 @@ mod tests {
             "spark.scheduler.mode" => "FIFO",
             "rights" => "report",
             "results.reuse" => "false",
+            "results.sole-writer" => "true",
             name if name.ends_with("-minutes") => "7.5",
             "results.replicas" => "3",
             "limits.user-share" => "0.25",

@@ -77,6 +77,9 @@ pub struct Results {
     /// Whether equal queries share a result while nothing has changed.
     #[key(default = "true", one = flag)]
     pub reuse: bool,
+    /// Promises that only this cluster changes tables, so that hits need no Spark.
+    #[key(default = "false", one = flag)]
+    pub sole_writer: bool,
 }
 
 /// Limits of the history, which keeps ended statements without their results.

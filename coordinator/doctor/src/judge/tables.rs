@@ -10,6 +10,35 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     promises(facts, findings);
     stuck_locks(facts, findings);
     abandoned_checkpoints(facts, findings);
+    shortcut_blockers(facts, findings);
+}
+
+fn shortcut_blockers(facts: &Facts, findings: &mut Findings) {
+    let blockers = facts.shortcut_blockers.iter();
+    let (running, lost): (Vec<_>, Vec<_>) = blockers.partition(|it| it.lost_with.is_empty());
+    if !running.is_empty() {
+        let what = format!(
+            "{} may be writing, so queries get no exact shortcuts",
+            listed(running.iter().map(|it| &it.writer))
+        );
+        findings.add(
+            Check::Tables,
+            Severity::Note,
+            None,
+            what,
+            "give the pools of dashboards a maxStalenessSeconds (deploy/docs/shortcuts.md)",
+        );
+    }
+    for blocker in lost {
+        let (writer, owner) = (&blocker.writer, &blocker.lost_with);
+        let what = format!(
+            "{writer} was lost and may still be writing, so queries get no exact shortcuts"
+        );
+        let cure = format!(
+            "make sure that its process has ended, and run: libra admin locks release {owner}"
+        );
+        findings.add(Check::Tables, Severity::Warning, None, what, cure);
+    }
 }
 
 fn abandoned_checkpoints(facts: &Facts, findings: &mut Findings) {

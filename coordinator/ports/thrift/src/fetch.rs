@@ -225,6 +225,13 @@ fn new_log_lines(call: &Call<'_>, session: &Session, statement: &StatementSnapsh
             .reused_from()
             .map(|_| format!("{job} got the result of an equal query")),
     );
+    let age_ms = record.reuse.as_ref().and_then(|it| it.age_ms);
+    lines.extend(age_ms.map(|ms| format!("The result is {} s old", ms / 1_000)));
+    lines.extend(
+        record
+            .shortcut_obstacle()
+            .map(|it| format!("No shortcut: {it}")),
+    );
     let mut logs = call.thrift.sent_logs.lock();
     if logs.len() >= MAX_SENT_LOGS && !logs.contains_key(&job) {
         logs.pop_first();

@@ -7,7 +7,6 @@
 //!
 //! **Invariant:** the audit log contains no tokens and no results.
 
-pub(crate) mod redaction;
 pub(crate) mod refusals;
 
 use std::fs::OpenOptions;
@@ -32,7 +31,6 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
-use crate::audit::redaction::redacted;
 use crate::audit::refusals::Sender;
 use crate::{
     BackgroundService, Caller, ComponentHealth, Core, ErrorCode, Identity, ServiceError,
@@ -194,7 +192,7 @@ impl Core {
 
     fn audited_sql(&self, code: &str) -> Option<String> {
         match self.options.config.audit.sql {
-            AuditedSql::Redacted => Some(redacted(code)),
+            AuditedSql::Redacted => Some(secrets::without_values(code)),
             AuditedSql::Full => Some(secrets::redact(code).into_owned()),
             AuditedSql::None => None,
         }

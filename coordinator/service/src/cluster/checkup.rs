@@ -125,6 +125,7 @@ impl ClusterService {
             // The caller's token may be revoked, so nothing about the work of users is shown.
             facts.cluster = Some(self.cluster());
             facts.locks.clear();
+            facts.shortcut_blockers.clear();
             facts.server_groups.clear();
         }
         Ok(facts)
@@ -141,6 +142,8 @@ impl ClusterService {
         facts.replies.insert(self.core.options.node_id.0, reply);
         facts.cluster.get_or_insert_with(|| self.cluster());
         facts.locks = self.servers.locks(&this_node).await.unwrap_or_default();
+        let at_ms = self.core.now_ms();
+        facts.shortcut_blockers = self.core.view(|it| it.shortcut_blockers(at_ms));
         facts.server_groups = self
             .servers
             .server_groups(&this_node)

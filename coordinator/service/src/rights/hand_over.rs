@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use libra_actors::spark::{Client, SparkError};
 use libra_proto::admin::HandOverResponse;
-use libra_proto::registry::{Grant, GrantChange, Right};
+use libra_proto::registry::{Grant, GrantChange, NoteWriter, Right, command};
+use libra_proto::safety::{self, Safety};
 use libra_proto::sql::quoted;
 use libra_proto::types::{EVERYONE, UserName};
 use libra_storage::texts;
 use serde_json::json;
 use uuid::Uuid;
 
+use crate::clock::millis;
 use crate::{Caller, RightsService, ServiceError};
 
 /// How long one server may take. It waits for the lock of each table.
@@ -130,12 +132,53 @@ impl RightsService {
             });
         }
         for server in &servers {
-            match self.run_command(caller, server, &sql).await {
+            match self.run_as_writer(caller, server, &sql).await {
                 Ok(rows) => rows.into_iter().for_each(|row| add_row(&mut outcome, row)),
-                Err(error) => outcome.failures.push(error.to_string()),
+                Err(error) => outcome.failures.push(error),
             }
         }
         outcome
+    }
+
+    /// The command is no statement, so the registry must be told to suspend shortcuts.
+    async fn run_as_writer(
+        &self,
+        caller: &Caller,
+        server: &Client,
+        sql: &str,
+    ) -> Result<Vec<String>, String> {
+        let owner = format!("hand-over-{}", Uuid::new_v4());
+        self.note_writer(caller, &owner, 2 * TIME_LIMIT).await?;
+        let rows = self.run_command(caller, server, sql).await;
+        // After an error, Spark may still be at work.
+        let rest = if rows.is_ok() {
+            Duration::ZERO
+        } else {
+            TIME_LIMIT
+        };
+        self.note_writer(caller, &owner, rest).await?;
+        rows.map_err(|it| it.to_string())
+    }
+
+    async fn note_writer(
+        &self,
+        caller: &Caller,
+        owner: &str,
+        time: Duration,
+    ) -> Result<(), String> {
+        if safety::is_off(Safety::HandOverIsWriter) {
+            return Ok(());
+        }
+        let note = command::Kind::NoteWriter(NoteWriter {
+            owner: owner.to_owned(),
+            for_ms: millis(time),
+        });
+        let caller = self.core.with_new_deadline(caller);
+        self.core
+            .propose(&caller, note)
+            .await
+            .map(drop)
+            .map_err(|it| it.message)
     }
 
     async fn run_command(

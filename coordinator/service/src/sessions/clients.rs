@@ -110,8 +110,8 @@ impl SessionService {
         })
     }
 
-    /// Creates the session of a client if it does not exist yet, and waits until it is open. A parked session asks for a
-    /// server, and is returned at once unless the call needs one.
+    /// Creates the session of a client if it does not exist yet, and waits until it is open. A parked session is returned at
+    /// once, unless the call needs a server.
     ///
     /// # Errors
     /// When the session is refused or fails, or there is no leader. [`ErrorCode::SessionStarting`] if the session is
@@ -213,6 +213,7 @@ impl SessionService {
         let parent_id = parent.as_ref().map(|parent| parent.session_id.clone());
         let clone_of = parent.and_then(|parent| parent.incarnation);
         create.spark_session_id = new.spark_session_id;
+        create.needs_server = new.needs_server;
         // Spark's Python workers insert the user id into a URL without escaping it. So this id has only characters
         // that need no escaping.
         let own_id = || format!("client.{user}");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use libra_proto::admin::{LockState, TableLock, WaitReason, WaitingFor};
 use libra_proto::registry::{
-    FreeLocks, Lock, LockOwner, RecordDeath, StatementRecord, SyncLocks, command,
+    FreeLocks, Lock, LockOwner, NoteWriter, RecordDeath, StatementRecord, SyncLocks, command,
 };
 use libra_proto::types::{AbandonedCommit, JobId, LOCK_TIMEOUT, LockAnswer, LockReport};
 use libra_raft::registry::Registry;
@@ -120,7 +120,7 @@ impl ServerService {
         Ok(self.locks_here())
     }
 
-    /// Takes the caller's word that a server or a batch has died. Returns whether it had locks or commit grants.
+    /// Takes the caller's word that a server or a batch has died. Returns whether it had locks, grants or lost writers.
     ///
     /// # Errors
     /// When the process still renews its locks, the caller is no admin, or there is no leader.
@@ -159,7 +159,19 @@ impl ServerService {
             ];
             self.core.audit_action(caller, "locks-released", fields);
         }
-        Ok(!silent.is_empty())
+        let has_writer = self.core.view(|it| it.has_detached_writer(server));
+        if has_writer {
+            let end = NoteWriter {
+                owner: server.to_owned(),
+                for_ms: 0,
+            };
+            self.core
+                .propose(caller, command::Kind::NoteWriter(end))
+                .await?;
+            self.core
+                .audit_action(caller, "writer-released", [("owner", json!(server))]);
+        }
+        Ok(has_writer || !silent.is_empty())
     }
 }
 

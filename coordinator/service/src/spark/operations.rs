@@ -151,7 +151,7 @@ impl ServerService {
             }
             let ran = ended
                 .iter()
-                .filter(|it| it.started_at_ms != 0)
+                .filter(|it| it.started_at_ms != 0 && !it.is_shortcut_hit())
                 .map(|it| it.server.as_str());
             registry
                 .busy_servers()

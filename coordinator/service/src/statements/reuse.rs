@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use libra_actors::ports::ResultStorePort as _;
 use libra_api::SubmitRequest;
-use libra_proto::registry::{Reuse, StatementRecord, StatementSource, StatementState};
-use libra_proto::sql::{Kind, is_query, may_name_table, next_token};
+use libra_proto::registry::{Reuse, StatementRecord, StatementSource, StatementState, Submit};
+use libra_proto::sql::{is_query, may_name_table, query_hash};
 use libra_proto::types::JobId;
-use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
+use serde_json::json;
 
 use crate::{Caller, ServiceError, StatementService};
 
@@ -23,9 +23,13 @@ pub struct ReuseSummary {
     pub queries: u64,
     /// Number of those queries that got an earlier result.
     pub reused: u64,
+    /// Number of those that needed no Spark.
+    pub shortcut_hits: u64,
+    /// The writers that suspend exact shortcuts now.
+    pub blockers: Vec<String>,
     /// The core time that they would have taken, in milliseconds.
     pub saved_core_ms: u64,
-    /// Each reason against reuse with its number of queries, the most frequent first.
+    /// Each reason against reuse or a shortcut with its number of queries, the most frequent first.
     pub refusals: Vec<(String, u64)>,
 }
 
@@ -53,15 +57,27 @@ impl StatementService {
         Some(reuse)
     }
 
+    /// Keeps the statement from the shortcuts whose result files are lost. The registry does not know that.
+    pub(crate) async fn exclude_unreadable_results(&self, submit: &mut Submit) {
+        for (job, file) in self.core.view(|it| it.shortcut_files(submit)) {
+            if !self.core.results.can_read(job, &file).await {
+                submit.unreadable_jobs.push(job.0);
+            }
+        }
+    }
+
     /// Sums up the queries that the caller may see, among the latest 10,000 statements in the registry.
     ///
     /// # Errors
     /// When there is no leader.
     pub async fn reuse_summary(&self, caller: &Caller) -> Result<ReuseSummary, ServiceError> {
         self.core.catch_up(caller).await?;
+        let now_ms = self.core.now_ms();
         Ok(self.core.view(|registry| {
+            let blockers = registry.shortcut_blockers(now_ms);
             let mut summary = ReuseSummary {
                 is_on: registry.reuses_results(),
+                blockers: blockers.into_iter().map(|it| it.writer).collect(),
                 ..ReuseSummary::default()
             };
             let mut refusals = BTreeMap::new();
@@ -74,7 +90,8 @@ impl StatementService {
                 summary.queries += 1;
                 summary.reused += u64::from(query.reused_from().is_some());
                 summary.saved_core_ms += query.usage.unwrap_or_default().saved_core_ms;
-                if let Some(reason) = query.why_not_reused() {
+                summary.shortcut_hits += u64::from(query.is_shortcut_hit());
+                if let Some(reason) = query.why_not_reused().or(query.shortcut_obstacle()) {
                     *refusals.entry(reason.to_owned()).or_default() += 1;
                 }
             }
@@ -85,80 +102,10 @@ impl StatementService {
     }
 }
 
-/// See [`libra_proto::types::ReuseRequest::query`]. A comment counts as white space. That is safe even where Spark reads
-/// the text in another way, because the result key also has Spark's plan.
-fn query_hash(sql: &str, context: &Value) -> String {
-    let (mut plain, mut hinted) = (String::new(), String::new());
-    let (mut at, mut last_end, mut is_in_hint) = (0, 0, false);
-    while let Some(token) = next_token(sql, at) {
-        at = token.end;
-        if token.kind == (Kind::Comment { closed: true }) {
-            continue;
-        }
-        let add = |text: &mut String| {
-            if token.start > last_end && !text.is_empty() {
-                text.push(' ');
-            }
-            text.push_str(&sql[token.start..token.end]);
-        };
-        is_in_hint |= token.kind == Kind::HintStart;
-        add(&mut hinted);
-        if !is_in_hint {
-            add(&mut plain);
-        }
-        is_in_hint &= token.kind != Kind::HintEnd;
-        last_end = token.end;
-    }
-    let hash = |text: &str| {
-        let hash = Sha256::digest(json!([text, context]).to_string());
-        format!(
-            "{:032x}",
-            hash.first_chunk().map_or(0, |it| u128::from_be_bytes(*it))
-        )
-    };
-    if hinted == plain {
-        hash(&plain)
-    } else {
-        format!("{}-{}", hash(&plain), hash(&hinted))
-    }
-}
-
 impl Caller {
     /// The statement whose result `statement` has got, if the caller may see it.
     pub fn visible_source(&self, statement: &StatementRecord) -> Option<JobId> {
         let user = &statement.reuse.as_ref()?.source_user;
         statement.reused_from().filter(|_| self.sees(user))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn comments_do_not_count_but_hints_and_strings_do() {
-        let hash = |sql| query_hash(sql, &Value::Null);
-        let plain = hash("SELECT a, '-- b' FROM t");
-        for sql in [
-            "-- Metabase:: userID: 7\nSELECT a, '-- b' FROM t",
-            "SELECT/* it's /* nested */ */a,\n  '-- b' FROM t -- end",
-        ] {
-            assert_eq!(hash(sql), plain, "{sql}");
-        }
-        for sql in [
-            "SELECT a, '-- c' FROM t",
-            "SELECT a, '--  b' FROM t",
-            "SELECT a, '-- b' FROM t/**/u",
-            "SELECT a, '-- b' FROM t /* open",
-        ] {
-            assert!(!hash(sql).starts_with(&plain), "{sql}");
-        }
-        let hinted = [
-            "SELECT /*+ COALESCE(1) */ a, '-- b' FROM t",
-            "SELECT /*+ COALESCE(2) */ a, '-- b' FROM t",
-        ]
-        .map(hash);
-        assert_ne!(hinted[0], hinted[1]);
-        assert!(hinted.iter().all(|it| it.starts_with(&format!("{plain}-"))));
     }
 }

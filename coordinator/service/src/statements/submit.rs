@@ -95,6 +95,7 @@ impl StatementService {
         if let Ok(session) = submit.session_id.parse() {
             self.sessions.wait_for_drain(caller, &session).await;
         }
+        self.exclude_unreadable_results(&mut submit).await;
         let creates = submit.create_if_missing.is_some();
         let shared = submit.session_id == SHARED_SESSION && !creates;
         let (operation_id, has_key) = (
@@ -392,6 +393,7 @@ impl StatementService {
             access: Some(Box::new(access)),
             sender: caller.identity().map(|it| Box::new(it.to_use())),
             reuse,
+            allows_shortcut: request.reuse != Some(false),
             ..Submit::default()
         };
         label_dbt_statement(&mut submit);

@@ -67,7 +67,11 @@ pub async fn exchange(
             let ended_ms = statement.into_iter().chain(registry.first_ended_batch());
             ended_ms.min().unwrap_or(now_ms)
         });
-        if let Err(error) = history.trim(since_ms, kept.statements, kept_from_ms).await {
+        let hits_kept_from_ms = raft.view(|it| it.first_ended_hit()).unwrap_or(now_ms);
+        if let Err(error) = history
+            .trim(since_ms, kept.statements, kept_from_ms, hits_kept_from_ms)
+            .await
+        {
             tracing::warn!(%error, "old statements are not removed from the history");
         }
         for node in peers.others() {
@@ -98,7 +102,8 @@ async fn fetch(
     mut request: ReadHistoryRequest,
     max: u32,
 ) -> Result<usize, ExchangeError> {
-    request.first_job = history.oldest_if_full(max).await?;
+    request.first_job = history.oldest_if_full(false, max).await?;
+    request.first_hit = history.oldest_if_full(true, max).await?;
     let request = history.summarize(request).await?;
     let mut incoming = peers.read_history(node, request).await?;
     let (mut batch, mut n_added) = (Vec::new(), 0);
@@ -118,8 +123,32 @@ async fn fetch(
 /// A table that two histories compare in blocks.
 #[derive(Debug, Clone, Copy)]
 enum Table {
-    Statements,
+    /// Those from the id `first_job` on, and the hits of shortcuts from `first_hit` on.
+    Statements {
+        first_job: u64,
+        first_hit: u64,
+    },
     Batches,
+}
+
+impl Table {
+    fn statements_of(request: &ReadHistoryRequest) -> Self {
+        Self::Statements {
+            first_job: request.first_job,
+            first_hit: request.first_hit,
+        }
+    }
+
+    /// The SQL condition for the entries that are compared.
+    fn condition(self) -> String {
+        match self {
+            Self::Statements {
+                first_job,
+                first_hit,
+            } => format!("job >= iif(is_hit, {first_hit}, {first_job})"),
+            Self::Batches => "true".to_owned(),
+        }
+    }
 }
 
 /// The entries that another node may lack. They are read from the history in parts: first the daily sums, then the
@@ -162,16 +191,15 @@ impl MissingEntries {
     }
 }
 
-/// Returns the ids, from `first` on, of the blocks whose summaries differ between this node and the other node.
+/// Returns the ids of the blocks whose summaries differ between this node and the other node.
 fn differing(
     ours: Vec<HistoryBlock>,
     theirs: Vec<HistoryBlock>,
-    first: u64,
 ) -> impl Iterator<Item = Range<u64>> {
     let theirs: BTreeMap<_, _> = theirs.into_iter().map(|it| (it.number, it)).collect();
     ours.into_iter()
         .filter(move |it| theirs.get(&it.number) != Some(it))
-        .map(move |it| first.max(it.number * IDS_PER_BLOCK)..(it.number + 1) * IDS_PER_BLOCK)
+        .map(|it| it.number * IDS_PER_BLOCK..(it.number + 1) * IDS_PER_BLOCK)
 }
 
 impl History {
@@ -195,10 +223,10 @@ impl History {
             let theirs = counted.get(&day.day);
             theirs.is_none_or(|theirs| (day.statements, day.tasks) > *theirs)
         });
-        let statements = differing(ours.blocks, request.blocks, request.first_job)
-            .map(|ids| (Table::Statements, ids));
+        let table = Table::statements_of(&request);
+        let statements = differing(ours.blocks, request.blocks).map(|ids| (table, ids));
         let batches =
-            differing(ours.batch_blocks, request.batch_blocks, 0).map(|ids| (Table::Batches, ids));
+            differing(ours.batch_blocks, request.batch_blocks).map(|ids| (Table::Batches, ids));
         Ok(MissingEntries {
             history: self.clone(),
             period_ms: request.since_ms..request.until_ms,
@@ -269,11 +297,11 @@ impl History {
     }
 
     /// Returns the id of the oldest statement if the history has at least `max` statements, else 0. A full history
-    /// needs no older statements.
-    async fn oldest_if_full(&self, max: u32) -> Result<u64, HistoryError> {
+    /// needs no older statements. Hits of shortcuts are counted apart.
+    async fn oldest_if_full(&self, is_hit: bool, max: u32) -> Result<u64, HistoryError> {
         self.read(move |connection| {
-            let sql = "SELECT iif(count(*) >= ?1, min(job), 0) FROM statements";
-            Ok(connection.query_row(sql, [max], |row| row.get(0))?)
+            let sql = "SELECT iif(count(*) >= ?1, min(job), 0) FROM statements WHERE is_hit = ?2";
+            Ok(connection.query_row(sql, (max, is_hit), |row| row.get(0))?)
         })
         .await
     }
@@ -284,12 +312,12 @@ impl History {
         request: ReadHistoryRequest,
     ) -> Result<ReadHistoryRequest, HistoryError> {
         self.read(move |connection| {
-            let blocks = |table: &str, first: u64| -> rusqlite::Result<Vec<HistoryBlock>> {
+            let blocks = |table: &str, condition: String| -> rusqlite::Result<Vec<HistoryBlock>> {
                 let mut query = connection.prepare_cached(&format!(
                     "SELECT rowid / ?1, count(*), sum(rowid % ?1) FROM {table}
-                     WHERE rowid >= ?2 AND ended_ms >= ?3 AND ended_ms < ?4 GROUP BY 1"
+                     WHERE {condition} AND ended_ms >= ?2 AND ended_ms < ?3 GROUP BY 1"
                 ))?;
-                let bounds = [IDS_PER_BLOCK, first, request.since_ms, request.until_ms];
+                let bounds = [IDS_PER_BLOCK, request.since_ms, request.until_ms];
                 let blocks = query.query_map(bounds, |row| {
                     let (number, statements, sum) = row.try_into()?;
                     Ok(HistoryBlock {
@@ -301,8 +329,8 @@ impl History {
                 blocks.collect()
             };
             Ok(ReadHistoryRequest {
-                blocks: blocks("statements", request.first_job)?,
-                batch_blocks: blocks("batches", 0)?,
+                blocks: blocks("statements", Table::statements_of(&request).condition())?,
+                batch_blocks: blocks("batches", Table::Batches.condition())?,
                 counted_days: sums::final_days(connection)?,
                 ..request
             })
@@ -317,14 +345,15 @@ impl History {
         ids: Range<u64>,
         period_ms: Range<u64>,
     ) -> Result<(u64, Vec<ReadHistoryResponse>), HistoryError> {
+        let condition = table.condition();
         let (id, source) = match table {
-            Table::Statements => ("job", "statements JOIN records USING (job)"),
+            Table::Statements { .. } => ("job", "statements JOIN records USING (job)"),
             Table::Batches => ("batch", "batches"),
         };
         self.read(move |connection| {
             let mut query = connection.prepare_cached(&format!(
                 "SELECT {id}, record FROM {source}
-                 WHERE {id} >= ?1 AND {id} < ?2 AND ended_ms >= ?3 AND ended_ms < ?4
+                 WHERE {id} >= ?1 AND {id} < ?2 AND ended_ms >= ?3 AND ended_ms < ?4 AND {condition}
                  ORDER BY {id} LIMIT {MAX_BATCH}"
             ))?;
             let mut rows = query.query([ids.start, ids.end, period_ms.start, period_ms.end])?;
@@ -337,7 +366,7 @@ impl History {
                 n_bytes += record.len();
                 let mut entry = ReadHistoryResponse::default();
                 match table {
-                    Table::Statements => entry.statement = record.into(),
+                    Table::Statements { .. } => entry.statement = record.into(),
                     Table::Batches => entry.batch = record.into(),
                 }
                 entries.push(entry);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use libra_proto::registry::StatementRecord;
+use libra_proto::registry::{Shortcut, StatementRecord};
 use libra_proto::secrets;
 use libra_proto::types::JobId;
 use parking_lot::Mutex;
@@ -26,14 +26,14 @@ use crate::{Disk, Threads};
 const MAX_CONCURRENT_READS: usize = 4;
 /// How long an operation waits while another connection has locked the database.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
-const VERSION: i64 = 3;
+const VERSION: i64 = 4;
 
 /// SQL that creates the tables. The rows of `statements` are small, so reading a million of them takes only about 50
 /// ms. `trigrams` is a view of the text index, and stores nothing.
 const TABLES: &str = "
     CREATE TABLE statements (
         job INTEGER PRIMARY KEY, session TEXT NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, state INTEGER NOT NULL,
-        submitted_ms INTEGER NOT NULL, ended_ms INTEGER NOT NULL, ran_ms INTEGER NOT NULL);
+        submitted_ms INTEGER NOT NULL, ended_ms INTEGER NOT NULL, ran_ms INTEGER NOT NULL, is_hit INTEGER NOT NULL);
     CREATE TABLE records (job INTEGER PRIMARY KEY, record BLOB NOT NULL);
     CREATE VIRTUAL TABLE texts USING fts5 (
         text, content='', contentless_delete=1, tokenize='trigram', detail='none');
@@ -164,7 +164,7 @@ impl History {
     }
 
     /// Removes statements that ended before `before_ms`, and the oldest statements if there are more than `max`. Keeps
-    /// all that ended at `kept_from_ms` or later.
+    /// all that ended at `kept_from_ms` or later. Hits of shortcuts are counted apart, and kept from `hits_kept_from_ms`.
     ///
     /// # Errors
     /// When the history's file cannot be written.
@@ -173,32 +173,12 @@ impl History {
         before_ms: u64,
         max: u32,
         kept_from_ms: u64,
+        hits_kept_from_ms: u64,
     ) -> Result<(), HistoryError> {
         self.change(move |transaction| {
-            let beyond = "SELECT job FROM statements ORDER BY job DESC LIMIT 1 OFFSET ?1";
-            let beyond = transaction.query_row(beyond, [max], |row| row.get::<_, u64>(0));
-            let beyond = beyond.optional()?.map_or(-1, u64::cast_signed);
-            let old =
-                "SELECT job FROM statements WHERE (job <= ?1 OR ended_ms < ?2) AND ended_ms < ?3";
-            let index = IndexWriter::new(transaction);
-            let mut records =
-                transaction.prepare(&format!("SELECT record FROM records WHERE job IN ({old})"))?;
-            // A damaged record must not keep the history from shrinking.
-            for record in records
-                .query_and_then(params![beyond, before_ms, kept_from_ms], record_of)?
-                .flatten()
-            {
-                index.remove_names(&record)?;
-            }
-            index.finish()?;
+            trim_statements(transaction, false, max, before_ms, kept_from_ms)?;
+            trim_statements(transaction, true, max, before_ms, hits_kept_from_ms)?;
             load::trim(transaction)?;
-            let delete = format!("DELETE FROM counted_totals WHERE NOT is_batch AND id IN ({old})");
-            transaction.execute(&delete, params![beyond, before_ms, kept_from_ms])?;
-            for table in ["texts", "records", "statements"] {
-                let key = if table == "texts" { "rowid" } else { "job" };
-                let delete = format!("DELETE FROM {table} WHERE {key} IN ({old})");
-                transaction.execute(&delete, params![beyond, before_ms, kept_from_ms])?;
-            }
             batch_table::trim(transaction, before_ms, kept_from_ms)?;
             Ok(sums::trim(transaction)?)
         })
@@ -243,6 +223,44 @@ impl History {
         });
         changing.await?
     }
+}
+
+fn trim_statements(
+    transaction: &Transaction<'_>,
+    is_hit: bool,
+    max: u32,
+    before_ms: u64,
+    kept_from_ms: u64,
+) -> Result<(), HistoryError> {
+    let beyond = "SELECT job FROM statements WHERE is_hit = ?2 ORDER BY job DESC LIMIT 1 OFFSET ?1";
+    let beyond = transaction.query_row(beyond, params![max, is_hit], |row| row.get::<_, u64>(0));
+    let beyond = beyond.optional()?.map_or(-1, u64::cast_signed);
+    let old = "SELECT job FROM statements WHERE (job <= ?1 OR ended_ms < ?2) AND ended_ms < ?3 AND is_hit = ?4";
+    let bounds = params![beyond, before_ms, kept_from_ms, is_hit];
+    if !transaction.prepare(old)?.exists(bounds)? {
+        return Ok(());
+    }
+    let index = IndexWriter::new(transaction);
+    let mut records =
+        transaction.prepare(&format!("SELECT record FROM records WHERE job IN ({old})"))?;
+    // A damaged record must not keep the history from shrinking.
+    for record in records.query_and_then(bounds, record_of)?.flatten() {
+        index.remove_names(&record)?;
+    }
+    index.finish()?;
+    let delete = format!("DELETE FROM counted_totals WHERE NOT is_batch AND id IN ({old})");
+    transaction.execute(&delete, bounds)?;
+    for (table, key) in [
+        ("texts", "rowid"),
+        ("records", "job"),
+        ("statements", "job"),
+    ] {
+        transaction.execute(
+            &format!("DELETE FROM {table} WHERE {key} IN ({old})"),
+            bounds,
+        )?;
+    }
+    Ok(())
 }
 
 pub fn decode(record: &[u8]) -> Result<StatementRecord, HistoryError> {
@@ -338,7 +356,7 @@ fn insert(
         started => statement.completed_at_ms.saturating_sub(started),
     };
     let mut add = transaction.prepare_cached(
-        "INSERT OR IGNORE INTO statements VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+        "INSERT OR IGNORE INTO statements VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
     )?;
     let added = add.execute(params![
         statement.job,
@@ -349,6 +367,7 @@ fn insert(
         statement.submitted_at_ms,
         statement.completed_at_ms,
         ran_ms,
+        statement.is_shortcut_hit(),
     ])?;
     if added == 0 {
         add_usage(transaction, statement, additions, index)?;
@@ -362,6 +381,13 @@ fn insert(
         // The result's rows are deleted long before the statement leaves the history, so their location is not stored.
         (result.inline, result.holders) = Default::default();
     }
+    // The rest of a shortcut matters only to the registry, and can have the state of a session.
+    record.shortcut = statement.shortcut_obstacle().map(|it| {
+        Box::new(Shortcut {
+            obstacle: it.to_owned(),
+            ..Shortcut::default()
+        })
+    });
     let mut add = transaction.prepare_cached("INSERT INTO records VALUES (?1, ?2)")?;
     add.execute(params![statement.job, record.encode_to_vec()])?;
     let description = record.description.as_deref().unwrap_or_default();

@@ -190,14 +190,14 @@ async fn what_is_written_twice_is_there_once_and_what_is_old_goes() {
     assert_eq!(kept.history.write(again).await.unwrap(), 0);
     assert!(kept.jobs(|f| f.user = Some("eve".into())).await.is_empty());
     kept.history
-        .trim(4 * HOUR, 100, u64::MAX >> 1)
+        .trim(4 * HOUR, 100, u64::MAX >> 1, 0)
         .await
         .unwrap();
     assert_eq!(
         kept.jobs(|f| f.text = "select".into()).await,
         [9, 8, 7, 6, 5, 4]
     );
-    kept.history.trim(0, 2, u64::MAX >> 1).await.unwrap();
+    kept.history.trim(0, 2, u64::MAX >> 1, 0).await.unwrap();
     assert_eq!(kept.jobs(|f| f.text = "select".into()).await, [9, 8]);
     assert!(kept.history.find(JobId(7)).await.unwrap().is_none());
 }
@@ -287,7 +287,7 @@ async fn batches_are_found_without_their_secrets_and_sent_to_other_nodes() {
     assert_eq!(known, [1, 2, 3].map(BatchId));
     whole
         .history
-        .trim(2 * HOUR, 9, u64::MAX >> 1)
+        .trim(2 * HOUR, 9, u64::MAX >> 1, 0)
         .await
         .unwrap();
     assert_eq!(whole.history.find_batch(BatchId(1)).await.unwrap(), None);
@@ -379,7 +379,7 @@ async fn each_statement_counts_once_for_its_user_its_pool_and_each_tag() {
 async fn a_new_disk_gets_the_sums_of_statements_that_are_gone() {
     let all = (1..=6).map(|day| consumed(day, day, day, &["a"]));
     let old = TestHistory::with(all).await;
-    old.history.trim(0, 2, u64::MAX >> 1).await.unwrap();
+    old.history.trim(0, 2, u64::MAX >> 1, 0).await.unwrap();
     let second_of_day = consumed(7, 4, 40, &[]);
     let new = TestHistory::with([second_of_day.clone()]).await;
     old.write([second_of_day]).await;
@@ -413,7 +413,7 @@ async fn a_user_cannot_fill_the_disk_with_tags() {
 #[tokio::test]
 async fn sums_are_kept_for_13_months() {
     let kept = TestHistory::with([1, 2, 399].map(|day| consumed(day, day, 1, &[]))).await;
-    kept.history.trim(0, 100, u64::MAX >> 1).await.unwrap();
+    kept.history.trim(0, 100, u64::MAX >> 1, 0).await.unwrap();
     let all = kept.usage(UsageBy::User, 0..1_000).await;
     assert_eq!(all, [("ann".to_owned(), 2, 2)]);
 }
@@ -493,7 +493,10 @@ async fn tags_and_tables_are_found_from_their_arrival_to_their_removal() {
         readers_of_salaries(&kept.history).await,
         ["bob 1 job-4", "ann 2 job-3", "eve 1 job-1"]
     );
-    kept.history.trim(3 * HOUR, 100, 100 * HOUR).await.unwrap();
+    kept.history
+        .trim(3 * HOUR, 100, 100 * HOUR, 0)
+        .await
+        .unwrap();
     assert_eq!(
         readers_of_salaries(&kept.history).await,
         ["bob 1 job-4", "ann 1 job-3"]
@@ -607,4 +610,31 @@ async fn a_stream_counts_once_on_each_of_its_days_whenever_a_node_looks() {
         node.write([settled.clone(), settled.clone()]).await;
         assert_eq!(days(&node).await, [(1, 5), (2, 7), (3, 2)]);
     }
+}
+
+#[tokio::test]
+async fn hits_of_shortcuts_displace_only_hits_and_do_not_come_back_from_other_nodes() {
+    let all = (1..=9).map(|job| {
+        let mut record = statement(job, "ann", "TABLE t");
+        record.reuse.get_or_insert_default().shortcut_job = u64::from(job > 2);
+        record
+    });
+    let (kept, other) = (
+        TestHistory::with(all.clone()).await,
+        TestHistory::with(all).await,
+    );
+    kept.history
+        .trim(0, 2, 100 * HOUR, 100 * HOUR)
+        .await
+        .unwrap();
+    assert_eq!(kept.jobs(|_| {}).await, [9, 8, 2, 1]);
+
+    let request = ReadHistoryRequest {
+        first_hit: 8,
+        until_ms: 100 * HOUR,
+        ..ReadHistoryRequest::default()
+    };
+    let request = kept.history.summarize(request).await.unwrap();
+    let mut missing = other.history.missing(request).await.unwrap();
+    assert_eq!(missing.next().await.unwrap(), []);
 }

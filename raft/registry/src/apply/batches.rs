@@ -167,6 +167,7 @@ impl Step<'_> {
         if batch.state().has_ended() {
             let is_new = has_proof && batch.proof_of_death.is_empty();
             if is_new {
+                self.note_writers_stopped(&id.to_string());
                 self.registry.update_batch(id, |batch| {
                     batch.proof_of_death.clone_from(&command.proof_of_death)
                 });
@@ -200,6 +201,9 @@ impl Step<'_> {
             batch.usage = command.usage.or(batch.usage);
             batch.log = Some(log).filter(|log| !log.holders.is_empty());
         });
+        if !never_ran {
+            self.end_writing_batch(command);
+        }
         if restarts && let Some(error) = error {
             return self.pause_batch(id, error);
         }

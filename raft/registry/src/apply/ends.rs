@@ -85,6 +85,7 @@ impl Step<'_> {
                 };
             }
         }
+        let is_reported = self.reports_state(statement, command);
         if let Some(change) = &command.session_state {
             let session = statement.session_id.clone();
             self.change_session_state(&session, change);
@@ -96,6 +97,8 @@ impl Step<'_> {
         {
             self.record_key(job, report);
         }
+        self.confirm_at_end(job, command);
+        self.note_state_report(job, is_reported);
         self.end_in_epoch(command.epoch, job, end);
         if command.needs_cleanup {
             self.keep_slot(job);
@@ -105,6 +108,7 @@ impl Step<'_> {
 
     /// Ends an active statement without a report from the owner of its session.
     pub(super) fn end(&mut self, job: JobId, end: End) {
+        self.note_state_report(job, false);
         self.end_in_epoch(NO_EPOCH, job, end);
     }
 
@@ -126,6 +130,7 @@ impl Step<'_> {
         if let Some(write) = statement.write.clone() {
             self.free_locks_of(&write, false);
         }
+        let is_writer = self.registry.index.writers.contains(&job);
         self.registry.update_statement(job, |statement| {
             statement.set_state(end.state);
             statement.set_written(written);
@@ -146,6 +151,9 @@ impl Step<'_> {
             .amend_session(&id, |session| session.last_activity_ms = now);
         self.statement_changed(job, &id);
         self.session_changed(&id);
+        if is_writer {
+            self.end_writer(job);
+        }
         self.emit_end(epoch, job);
         self.release_next(&id);
         self.release_followers(job);
@@ -222,9 +230,10 @@ impl Step<'_> {
         let Some(cleanup) = self.registry.records.cleanups.get(&job) else {
             return Ok(done(false));
         };
-        let id = cleanup.session_id.clone();
+        let (id, server) = (cleanup.session_id.clone(), cleanup.server.clone());
         self.session_at(&id, command.epoch)?;
         self.free_kept_slot(job, &id);
+        self.note_answer_of(&server);
         Ok(done(true))
     }
 

@@ -61,11 +61,16 @@ impl Step<'_> {
         }
         let mut refused = Vec::new();
         for request in &command.writes {
+            self.narrow_writer(reported, request);
+            if request.is_stream {
+                continue;
+            }
             self.pass_gate(reported, request);
             if !self.registry.allows(&reported.process, request) {
                 refused.push(&request.attempt);
             }
         }
+        self.widen_writers(reported);
         let records = &mut self.registry.records;
         let owners = &mut records.lock_owners;
         let versions = records.folder_versions.get_or_insert_default();
@@ -166,6 +171,12 @@ impl Step<'_> {
             proof: command.proof.clone(),
             at_ms: self.now,
         });
+        let id = if owner.server_id.is_empty() {
+            owner.server.clone()
+        } else {
+            owner.server_id.clone()
+        };
+        self.note_writers_stopped(&id);
         self.free_locks_of_dead(&command.process, outlasts_death);
         Ok(done(true))
     }

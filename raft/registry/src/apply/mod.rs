@@ -28,11 +28,13 @@ mod servers;
 mod session_state;
 mod sessions;
 mod settings;
+mod shortcuts;
 mod starts;
 mod submit;
 mod tokens;
 mod usage;
 mod users;
+mod writers;
 mod writes;
 
 use std::collections::BTreeSet;
@@ -51,6 +53,7 @@ use thiserror::Error;
 use super::error::reject;
 use super::records::LogPosition;
 use super::state::Registry;
+use super::writers::EVERYTHING;
 
 /// The answer to a command. `Err` = the command was refused, and nothing has changed.
 type Outcome = Result<applied::Result, Rejection>;
@@ -249,6 +252,7 @@ impl Step<'_> {
             Kind::RemoveFiles(command) => self.remove_files(command),
             Kind::SyncLocks(command) => self.sync_locks(command),
             Kind::ReportReuse(command) => self.report_reuse(command),
+            Kind::NoteWriter(command) => self.note_writer(command),
             Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
             Kind::RecordDeath(command) => self.record_death(command),
@@ -299,6 +303,7 @@ impl Step<'_> {
 
     fn settings_changed(&mut self) {
         self.registry.settings_changed_at = (self.now, self.registry.records.applied_index);
+        self.registry.raise_revision(EVERYTHING);
         self.changes.push(Change::Settings);
     }
 

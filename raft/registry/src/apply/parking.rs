@@ -1,8 +1,8 @@
 //! Sessions in server groups: which group a session gets, and how it is parked and placed.
 
 use libra_proto::registry::{
-    CreateSession, Mode, PlaceSession, Rejection, RejectionCode, SessionState, SessionStateRecord,
-    Submit, TakeUploads,
+    CreateSession, Incarnation, Mode, PlaceSession, Rejection, RejectionCode, SessionState,
+    SessionStateRecord, Submit, TakeUploads,
 };
 use libra_proto::types::{
     UPLOAD_OBJECT, group_name, parking_name, session_of_server, stored_group,
@@ -87,22 +87,27 @@ impl Step<'_> {
         }
     }
 
-    /// A client that asks for its parked session needs a server, although it has no statement.
+    /// A call that goes straight to Spark needs a server, although it is no statement.
     pub(super) fn note_waiting_call(&mut self, command: &CreateSession) {
         let now = self.now;
         self.registry.amend_session(&command.session_id, |session| {
-            if session.is_parked() && session.client.is_some() {
+            let Some(client) = session.client.as_ref().filter(|_| command.needs_server) else {
+                return;
+            };
+            session.has_connect_client |= client.thrift.is_none();
+            if session.is_parked() {
                 (session.called_at_ms, session.last_activity_ms) = (now, now);
             }
         });
     }
 
-    /// Records the version of Spark in the group of the session `id`.
-    pub(super) fn note_spark_version(&mut self, id: &str, version: &str) {
+    /// Records in the group of the session `id` what its parked sessions may assume about Spark.
+    pub(super) fn note_spark_of_group(&mut self, id: &str, incarnation: &Incarnation) {
         let records = &mut self.registry.records;
         let session = records.sessions.get(id);
         if let Some(group) = session.and_then(|it| records.server_groups.get_mut(it.group())) {
-            version.clone_into(&mut group.spark_version);
+            group.spark_version.clone_from(&incarnation.spark_version);
+            group.environment.clone_from(&incarnation.environment);
         }
     }
 

@@ -38,12 +38,13 @@ impl Step<'_> {
         if !computes_result(statement) || statement.operation_id != command.operation_id {
             return Ok(done(false));
         }
+        let source = self
+            .registry
+            .reusable_result(statement, &report.key)
+            .map(|it| it.job);
+        self.confirm_query(job, Some(report));
         if report.is_skipped {
-            if self
-                .registry
-                .reusable_result(statement, &report.key)
-                .is_some_and(|it| it.job == command.unreadable_job)
-            {
+            if source == Some(command.unreadable_job) {
                 self.update_reuse(JobId(command.unreadable_job), |reuse| reuse.key.clear());
             }
             self.continue_skipped(job, report);
@@ -142,15 +143,7 @@ impl Step<'_> {
         self.update_reuse(job, |reuse| {
             (reuse.source_job, reuse.source_user) = (source.job, source.user.clone());
         });
-        // Only the source says where the rows are, so that repair and cleaning see each file once.
-        let summary = source.result.as_ref().map(|it| ResultManifest {
-            schema: it.schema.clone(),
-            rows: it.rows,
-            bytes: it.bytes,
-            batches: it.batches,
-            ..ResultManifest::default()
-        });
-        self.end(job, End::succeeded(summary));
+        self.end(job, End::succeeded(summary_of(&source)));
         true
     }
 
@@ -190,6 +183,18 @@ impl Step<'_> {
         });
         self.statement_changed(job, &session);
     }
+}
+
+/// The result for a statement that reuses it. Only the source says where the rows are, so that repair and cleaning see each
+/// file once.
+pub(super) fn summary_of(source: &StatementRecord) -> Option<ResultManifest> {
+    source.result.as_ref().map(|it| ResultManifest {
+        schema: it.schema.clone(),
+        rows: it.rows,
+        bytes: it.bytes,
+        batches: it.batches,
+        ..ResultManifest::default()
+    })
 }
 
 /// Whether Spark works on the statement now, and others may get its result.

@@ -30,6 +30,11 @@ impl Step<'_> {
         self.session(&command.session_id)?;
         let change = command.change.as_ref();
         let changed = change.is_some_and(|it| self.change_session_state(&command.session_id, it));
+        if changed {
+            let next_job = self.registry.records.last_job.saturating_add(1);
+            self.registry
+                .amend_session(&command.session_id, |it| it.last_change_job = next_job);
+        }
         Ok(done(changed))
     }
 
@@ -61,7 +66,7 @@ impl Step<'_> {
     }
 
     /// Stores the state of a session. If the state is too large, drops its objects and marks it as `too_large`.
-    fn put_session_state(&mut self, mut state: SessionStateRecord) {
+    pub(super) fn put_session_state(&mut self, mut state: SessionStateRecord) {
         self.registry.remove_session_state(&state.session_id);
         let bytes = state.encoded_len() as u64;
         let has_room = self.has_room_for_state(&state.session_id, bytes);

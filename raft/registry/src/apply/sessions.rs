@@ -312,8 +312,10 @@ impl Step<'_> {
             opened_at_ms: self.now,
             ..incarnation
         };
+        let server = session.server.clone();
+        self.note_answer_of(&server);
         self.bind_queued(&command.session_id, &incarnation.spark_session_id);
-        self.note_spark_version(&command.session_id, &incarnation.spark_version);
+        self.note_spark_of_group(&command.session_id, &incarnation);
         self.emit(event::Kind::SessionOpened(SessionOpened {
             session_id: command.session_id.clone(),
             epoch: command.epoch,
@@ -325,6 +327,7 @@ impl Step<'_> {
                 session.set_state(SessionState::Open);
                 session.keeps_state = command.keeps_state;
                 session.called_at_ms = 0;
+                session.unreported_change_job = 0;
                 if let Some(client) = &mut session.client
                     && session.keeps_state
                     && client.server_side_session_id.is_empty()

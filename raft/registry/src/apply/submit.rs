@@ -13,6 +13,7 @@ use crate::error::{over_limit, reject};
 use crate::indexes::Target;
 use crate::lost_state;
 use crate::records::{Submission, forwarded_key, is_open};
+use crate::shortcuts::Lookup;
 
 /// Maximum lengths of the W3C trace headers, in bytes. Longer headers are invalid and are not stored.
 const MAX_TRACEPARENT_BYTES: usize = 55;
@@ -20,7 +21,14 @@ const MAX_TRACESTATE_BYTES: usize = 512;
 
 /// Updates the session's record for later statements. Records the client's pool, who has used the Spark session, and
 /// whether the Spark session may have state.
-fn record_use(session: &mut SessionRecord, command: &Submit, state: StatementState) {
+fn record_use(session: &mut SessionRecord, command: &Submit, statement: &StatementRecord) {
+    if !statement.is_shortcut_hit() {
+        session.last_spark_job = statement.job;
+    }
+    session.has_connect_client |= command.forwarded.is_some();
+    if statement.may_change_session() || command.forwarded.is_some() {
+        session.last_change_job = statement.job;
+    }
     // Thanks to this record, the client can continue in the pool `default` if its pool is removed.
     if let Some(client) = &mut session.client
         && command.pool != DEFAULT_POOL
@@ -28,7 +36,7 @@ fn record_use(session: &mut SessionRecord, command: &Submit, state: StatementSta
     {
         client.pool.clone_from(&command.pool);
     }
-    if !learns_from_spark(session, command) && !state.has_ended() {
+    if !learns_from_spark(session, command) && statement.state() != StatementState::Failed {
         lost_state::record_statement(session, &command.user, command.changes_session);
     }
 }
@@ -77,8 +85,17 @@ impl Step<'_> {
             self.check_streaming_queries(command)?;
         }
         let starts = create.is_none() && !changes_group && self.starts_at_once(command);
-        if !starts {
-            self.check_queue(command)?;
+        let is_hit = || {
+            matches!(
+                self.registry.look_up_shortcut(command, self.now),
+                Lookup::Hit(_)
+            )
+        };
+        if !starts
+            && let Err(full) = self.check_queue(command)
+            && (create.is_some() || changes_group || !is_hit())
+        {
+            return Err(full);
         }
         // All checks have passed.
         if let Some((create, owner)) = create {
@@ -284,13 +301,27 @@ impl Step<'_> {
     }
 
     fn accept(&mut self, command: &Submit, state: StatementState) -> Outcome {
+        self.expire_writers();
+        let lookup = match state {
+            StatementState::Failed => Lookup::Excluded,
+            _ => self.registry.look_up_shortcut(command, self.now),
+        };
+        let state = match lookup {
+            Lookup::Hit(_) => StatementState::Succeeded,
+            Lookup::Miss(_) | Lookup::Excluded => state,
+        };
         let id = command.session_id.as_str();
         let session = self.session(id)?;
         let lost = lost_state::unreported_loss(session, &command.user);
         let session_moved_ms = session.untold_move_ms;
         let session_reset_ms = lost.map_or(session.untold_reset_ms, |lost| lost.at_ms);
         let job = JobId(self.registry.records.last_job.saturating_add(1));
-        let statement = self.new_statement(job, command, session, state);
+        let mut statement = self.new_statement(job, command, session, state);
+        match lookup {
+            Lookup::Hit(hit) => self.answer_hit(&mut statement, &hit),
+            Lookup::Miss(stamp) => statement.shortcut = Some(Box::new(stamp)),
+            Lookup::Excluded => {}
+        }
         let now = self.now;
         self.registry.give_up_operation(&statement);
         if command.source() == StatementSource::Mcp
@@ -305,7 +336,7 @@ impl Step<'_> {
             session.total_statements = session.total_statements.saturating_add(1);
             session.untold_reset_ms = 0;
             session.untold_move_ms = 0;
-            record_use(session, command, state);
+            record_use(session, command, &statement);
         });
         self.note_user(command);
         self.statement_changed(job, id);

@@ -60,7 +60,7 @@ fn admit(batch: u64, process: &str, secret: &[u8]) -> Kind {
     })
 }
 
-fn end(batch: u64, process: &str, error: Option<ErrorClass>) -> Kind {
+pub(super) fn end(batch: u64, process: &str, error: Option<ErrorClass>) -> Kind {
     Kind::EndBatch(EndBatch {
         batch,
         process_id: process.to_owned(),
@@ -90,7 +90,7 @@ fn state(bench: &Bench, batch: u64) -> (BatchState, &str) {
 }
 
 /// Accepts a batch, and admits the driver `d`.
-fn running(bench: &mut Bench) -> u64 {
+pub(super) fn running(bench: &mut Bench) -> u64 {
     let (batch, _) = accepted(bench, submit_file("/a.py"));
     bench.done(launch(batch, 1, &SECRET));
     bench.done(admit(batch, "d", &SECRET));

@@ -243,6 +243,7 @@ pub(super) fn settings(mode: Mode, slots: u32) -> Settings {
         running_batches: 4,
         uploaded_bytes: 10 << 30,
         reuse_results: false,
+        sole_writer: false,
     }
 }
 

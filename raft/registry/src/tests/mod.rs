@@ -33,6 +33,7 @@ mod server_groups;
 mod session_states;
 mod sessions;
 mod sharing;
+mod shortcuts;
 mod snapshots;
 mod statement_limits;
 mod statements;

@@ -39,7 +39,7 @@ fn bench_in(mode: Mode) -> Bench {
     bench
 }
 
-fn bench() -> Bench {
+pub(super) fn bench() -> Bench {
     bench_in(Mode::Isolated)
 }
 
@@ -71,7 +71,7 @@ fn lose(id: &str) -> Kind {
     })
 }
 
-fn in_bi(id: &str, server: &str) -> CreateSession {
+pub(super) fn in_bi(id: &str, server: &str) -> CreateSession {
     CreateSession {
         server: server.to_owned(),
         server_group: "bi".to_owned(),
@@ -80,7 +80,7 @@ fn in_bi(id: &str, server: &str) -> CreateSession {
 }
 
 impl Bench {
-    fn add_ready_server(&mut self) {
+    pub(super) fn add_ready_server(&mut self) {
         self.done(launch());
         let mut server = self
             .registry
@@ -383,6 +383,7 @@ fn a_parked_client_outlasts_the_night_and_its_uploads_are_released_once() {
     bench.add_ready_server();
     let call = || {
         Kind::CreateSession(CreateSession {
+            needs_server: true,
             client: Some(Box::default()),
             ..in_bi("a", "bi-1")
         })

@@ -41,6 +41,7 @@ impl Bench {
             attempt: attempt.to_owned(),
             asks_for_grant: receipt.is_some(),
             receipt: receipt.unwrap_or_default().to_owned(),
+            ..WriteRequest::default()
         }];
         let known = self.registry.lock_owner(attempt);
         let owner = Some(LockOwner {

@@ -10,14 +10,16 @@ use crate::report::Report;
 
 const PLUGIN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../coordinator/spark-plugin");
 
+/// A file of the package `org.libra.spark`, a text in it, and what replaces the text.
+pub(crate) type Edit = [&'static str; 3];
+
 /// A fault, and how to undo its cure.
 struct Fault {
     name: &'static str,
     found_by: Check,
     /// The sequence that shows this fault has this text. The generator is not told.
     shown_with: &'static str,
-    /// A file of the package `org.libra.spark`, a text in it, and what replaces the text.
-    edits: &'static [[&'static str; 3]],
+    edits: &'static [Edit],
 }
 
 const FAULTS: [Fault; 4] = [
@@ -74,7 +76,7 @@ const FAULTS: [Fault; 4] = [
 pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let jar = folder.path().join("libra-spark.jar");
-    build_with_faults(folder.path(), &jar)?;
+    build_with_edits(folder.path(), &jar, &FAULTS.map(|it| it.edits).concat())?;
     let mut servers = Servers::start(false, Some(&jar), false).await?;
     for fault in FAULTS.iter().filter(|it| checks.contains(&it.found_by)) {
         let (counted, count) = fault.found_by.size();
@@ -96,7 +98,8 @@ pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) 
     Ok(())
 }
 
-fn build_with_faults(folder: &Path, jar: &Path) -> Result<()> {
+/// Builds a changed copy of the plug-in in `folder`.
+pub(crate) fn build_with_edits(folder: &Path, jar: &Path, edits: &[Edit]) -> Result<()> {
     let mut copy = Command::new("cp");
     copy.args([
         "-r",
@@ -107,7 +110,7 @@ fn build_with_faults(folder: &Path, jar: &Path) -> Result<()> {
         copy.arg(folder).status()?.success(),
         "the plug-in was not copied"
     );
-    for [file, cure, fault] in FAULTS.iter().flat_map(|fault| fault.edits) {
+    for [file, cure, fault] in edits {
         let file = folder.join("src/main/java/org/libra/spark").join(file);
         let source = std::fs::read_to_string(&file)?;
         ensure!(

@@ -15,6 +15,8 @@
 
 mod faults;
 
+pub(super) use faults::{Edit, build_with_edits};
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -88,9 +90,9 @@ impl Check {
 
 /// The last line that `main.py` prints.
 #[derive(Debug, Deserialize)]
-struct Outcome {
-    counts: BTreeMap<String, usize>,
-    differences: Vec<String>,
+pub(super) struct Outcome {
+    pub(super) counts: BTreeMap<String, usize>,
+    pub(super) differences: Vec<String>,
 }
 
 impl Scenario for Compare {
@@ -181,10 +183,13 @@ impl Servers {
                 .conf("spark.sql.codegen.factoryMode", "NO_CODEGEN")
         };
         let with_plugin = || {
-            let server = server().conf(
-                "spark.libra.allWritersUsePlugin",
-                &all_writers_use_plugin.to_string(),
-            );
+            // As in the image and in `libra dev`.
+            let server = server()
+                .conf("spark.sql.optimizer.singleTaskExecution.enabled", "true")
+                .conf(
+                    "spark.libra.allWritersUsePlugin",
+                    &all_writers_use_plugin.to_string(),
+                );
             match jar {
                 Some(jar) => server.with_plugin_jar(jar).start(),
                 None => server.start(),

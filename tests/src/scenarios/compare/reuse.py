@@ -48,7 +48,7 @@ class Reuse:
     COUNTED = "queries with reuse"
     SETTING = (
         "Rights are on. `alice` and `bob` ask over REST, on two servers. Administrators write there as `first` and `second`. "
-        "`program` is a Spark without the plug-in."
+        "`program` is a Spark without the plug-in. Without it, results.sole-writer is true."
     )
 
     def __init__(self, setup):
@@ -72,6 +72,9 @@ class Reuse:
                 steps.append(self.draw_change(dice, statements, dice.choice(USERS)))
             texts = ["TABLE mine"] + [query % name for query in queries for name in statements.tables]
             steps += [Step(f"{dice.choice(USERS)}.ask({literal(text)})", "query") for text in dice.choices(texts, k=12)]
+        if dice.random() < 0.5:
+            # Shortcuts are exact only without outside writers.
+            steps = [Step(it.code.replace("program.", "second."), "query" if it.kind == "query" else "change") for it in steps]
         return steps
 
     def draw_definitions(self, dice, statements, user):
@@ -97,6 +100,8 @@ class Reuse:
 
     def compare(self, steps, counts):
         setup = self.setup
+        is_sole_writer = not any("program." in it.code for it in steps)
+        setup.first.admin("settings", "set", "results.sole-writer", str(is_sole_writer).lower())
         with Schema(setup) as schema:
             names = schema.names(
                 alice=session_on(schema, setup.first, "alice"),
@@ -121,6 +126,7 @@ class Reuse:
                     count_reason(counts, statement)
                     continue
                 counts["reused results"] += 1
+                counts["shortcuts"] += statement["reusedBy"] == "coordinator"
                 counts["results of the other user and server"] += "reusedFrom" not in statement
                 if step.code not in computed:
                     computed[step.code] = outcome(eval(re.sub(r"\)$", ", reuse=False)", step.code), names))

@@ -46,7 +46,7 @@ impl Engine {
     /// Restores a session, and begins to note its state. `request` comes from Libra, which may repeat it. The answer is null
     /// if there is no such session.
     pub(super) fn open_state(&mut self, request: &Value) -> Value {
-        let opened = json!({"isTracked": true, "notRestored": []});
+        let opened = json!({"isTracked": true, "notRestored": [], "environment": "stub"});
         let key = key_of(request);
         match self.sessions.get(&key) {
             None => return Value::Null,

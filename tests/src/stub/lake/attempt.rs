@@ -182,6 +182,7 @@ impl Attempt {
                 attempt: self.name.clone(),
                 asks_for_grant: receipt.is_some(),
                 receipt: receipt.unwrap_or_default(),
+                ..WriteRequest::default()
             });
         })
     }

@@ -3,12 +3,14 @@
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
+use libra_tests::dice::seed;
 use libra_tests::harness::{
     Api, Cluster, Libra, Profile, SparkBuilder, SparkServer, Submit, until,
 };
 use libra_tests::scene::{TIME_LIMIT, session_owned_by};
 
 use crate::common::{run, run_in};
+use crate::compare::passes;
 use crate::rights::run_with_rights;
 
 const QUERY: &str = "SELECT id FROM numbers ORDER BY id";
@@ -60,6 +62,16 @@ async fn long_real_an_unknown_extension_prevents_reuse() -> Result<()> {
         ensure!(reason.is_some_and(|it| it.contains("org.example.Checks")));
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn real_a_shortcut_is_never_stale_or_forbidden() -> Result<()> {
+    passes("shortcuts", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_shortcuts_withstand_all_attacks_and_need_no_server() -> Result<()> {
+    passes("shortcuts --only .", seed()).await
 }
 
 /// Submits [`QUERY`], and returns its id once it waits for this reason.

@@ -6,6 +6,7 @@
 
 pub mod cluster;
 pub mod console;
+mod dashboard;
 pub mod failover;
 pub mod history;
 pub mod report;

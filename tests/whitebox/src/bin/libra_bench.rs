@@ -29,7 +29,7 @@ enum Benchmark {
     Reserves(reserves::Options),
     /// Short queries while 50 agents loop through MCP.
     Agents(reserves::Options),
-    /// A dashboard with and without the reuse of results, and on Spark's Thrift Server.
+    /// A dashboard with and without shortcuts, and on Spark's Thrift Server.
     Reuse(reuse::Options),
     /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
     Thrift,

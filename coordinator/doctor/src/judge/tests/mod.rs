@@ -249,6 +249,27 @@ fn the_advice_for_a_stuck_lock_fits_its_owner() {
 }
 
 #[test]
+fn writers_that_suspend_shortcuts_are_named_with_their_cure() {
+    for (lost_with, advice) in [
+        ("", "maxStalenessSeconds"),
+        ("etl-1", "locks release etl-1"),
+    ] {
+        let mut facts = healthy(3);
+        facts
+            .shortcut_blockers
+            .push(libra_proto::admin::ShortcutBlocker {
+                writer: "job-3".to_owned(),
+                lost_with: lost_with.to_owned(),
+            });
+        let found = judge(&facts).remove(0);
+        assert!(
+            found.what.starts_with("job-3") && found.next.contains(advice),
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
 fn lists_read_as_sentences() {
     assert_eq!(listed([1, 2, 3]), "1, 2 and 3");
 }

@@ -97,9 +97,11 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         (streams::section(&visit, &view.job_id, &view.streams).await?)
         @if view.reused.is_some() {
             p #reuse {
-                "Spark did not run this query. It got the result of "
+                @if record.is_shortcut_hit() { "The coordinators answered this query without Spark." } @else { "Spark did not run this query." }
+                " It got the result of "
                 @if let Some(job) = &view.reused_from { (job_link(job)) } @else { "an equal query" }
-                ", because nothing that it reads has changed."
+                @if let Some(age) = view.result_age_seconds { (format!(". The result was {age:.0} s old, which its pool allows.")) }
+                @else { ", because nothing that it reads has changed." }
                 @if let Some(usage) = &statement.usage { " That saved " (duration(usage.saved_core_ms)) " of core time." }
             }
         } @else if record.started_at_ms != 0 && !record.waits_after_skip() { (profile::section(statement.job(), profile.as_ref())) }
@@ -112,6 +114,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
             }
         }
         @if let Some(reason) = &view.not_reused { p.muted #reuse { "Not reused: " (reason) "." } }
+        @if let Some(reason) = &view.no_shortcut { p.muted #shortcut { "No shortcut: " (reason) "." } }
         @if let Some(usage) = &statement.usage { (consumed(usage)) }
         (tables(&statement.record))
         (about(&visit, &statement).await)

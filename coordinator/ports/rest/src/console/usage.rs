@@ -168,11 +168,15 @@ fn reuse(summary: &ReuseSummary) -> Markup {
             @if !summary.is_on { p { "Reuse is off. The setting " code { "results.reuse" } " switches it on." } }
             (facts(&[
                 ("Got an earlier result", html! { (summary.reused) (format!(" ({share:.0} %)")) }),
+                ("Answered without Spark", html! { (summary.shortcut_hits) }),
                 ("Core time saved", html! { (duration(summary.saved_core_ms)) }),
             ]))
+            @if !summary.blockers.is_empty() {
+                p { "These writers suspend shortcuts now: " (summary.blockers.join(", ")) ". A pool with " code { "maxStalenessSeconds" } " tolerates them." }
+            }
             @if !summary.refusals.is_empty() {
                 table {
-                    (head(&[("Not reused, because", "wide"), ("Queries", "number")]))
+                    (head(&[("No reuse or no shortcut, because", "wide"), ("Queries", "number")]))
                     tbody {
                         @for (reason, count) in summary.refusals.iter().take(10) {
                             tr { td.wide { (reason) } td.number { (count) } }

@@ -63,7 +63,11 @@ public final class CoordinatorCalls {
           call("owned-objects", String.class, OwnedObjects::reportFor),
           call("views-by-owner", OwnedObjects::viewsByOwner),
           call("take-missing-rights", OperationTracker::takeMissingRights),
-          call("open-session", RestoreRequest.class, SessionStates::restoreAndTrack),
+          call(
+              "open-session",
+              RestoreRequest.class,
+              request ->
+                  SessionStates.restoreAndTrack(request, () -> ResultReuse.environment(context()))),
           call("session-changes", ChangesRequest.class, SessionStates::changes));
 
   private interface Handler<T> {

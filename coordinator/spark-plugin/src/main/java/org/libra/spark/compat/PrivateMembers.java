@@ -18,6 +18,7 @@ import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
+import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.sparkproject.guava.cache.Cache;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -32,6 +33,11 @@ public final class PrivateMembers {
   /** Returns what resolves references in the values of these settings. A copy has its own. */
   public static ConfigReader reader(SparkConf conf) throws ReflectiveOperationException {
     return (ConfigReader) Reflection.method(SparkConf.class, "reader").invoke(conf);
+  }
+
+  /** Returns the folder that a streaming query writes files to, as the user has given it. */
+  public static String folderOf(FileStreamSink sink) {
+    return Reflection.read(sink, "path");
   }
 
   /** Returns the entries of Spark's cache. */

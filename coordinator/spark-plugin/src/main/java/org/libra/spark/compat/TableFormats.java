@@ -7,6 +7,7 @@ import java.lang.reflect.Field;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.stream.Stream;
+import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
@@ -98,6 +99,11 @@ public final class TableFormats {
         + callGetterChain(metadata, "metadataFileLocation")
         + " "
         + callGetterChain(table, "snapshotId");
+  }
+
+  /** Returns the folder of an Iceberg table. */
+  public static Path icebergLocation(Table table) {
+    return new Path(callGetterChain(table, "table", "location").toString());
   }
 
   private static boolean isIcebergMetadataTable(Object table) {

@@ -176,8 +176,13 @@ public final class LockRegistryClient {
   }
 
   /** Tells the registry that this thread's operation is a guarded write, without waiting. */
-  public synchronized void reportGuarded() {
-    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, ""));
+  public synchronized void reportGuarded(String folder) {
+    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", folder, false));
+  }
+
+  /** Tells the registry the only folder that this thread's new stream writes, without waiting. */
+  public synchronized void reportStream(String folder) {
+    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", folder, true));
   }
 
   /**
@@ -196,7 +201,7 @@ public final class LockRegistryClient {
     }
     if (receipt != null) {
       WriteRequest request =
-          new WriteRequest(nextSequence(), DriverContext.attempt(), true, receipt);
+          new WriteRequest(nextSequence(), DriverContext.attempt(), true, receipt, "", false);
       writes.add(request);
       try {
         await(() -> answeredSequence >= request.id(), Long.MAX_VALUE);

@@ -28,8 +28,16 @@ public final class LockMessages {
    * of each report until it is answered.
    *
    * @param receipt with this text, another server finds the commit in the table's log; or empty
+   * @param folder the attempt changes only rows of the table in this folder; or empty
+   * @param isStream a streaming query is not guarded, and only reports its folder
    */
-  public record WriteRequest(long id, String attempt, boolean asksForGrant, String receipt) {}
+  public record WriteRequest(
+      long id,
+      String attempt,
+      boolean asksForGrant,
+      String receipt,
+      String folder,
+      boolean isStream) {}
 
   /**
    * A lock that this process holds or waits for.

@@ -16,13 +16,23 @@ public final class ReuseMessages {
    * @param storedKeys the keys of the newest stored results of this query
    * @param followedPools the query may wait for an equal query in one of these pools
    * @param ignoredOperation an operation with an equal query that has left no result; or empty
+   * @param wantsShortcut whether the report should have {@link ShortcutTerms}
    */
   public record Request(
       String query,
       boolean maySkip,
       List<String> storedKeys,
       List<String> followedPools,
-      String ignoredOperation) {}
+      String ignoredOperation,
+      boolean wantsShortcut) {}
+
+  /**
+   * Says how long a result key holds if nobody changes the catalog or these folders.
+   *
+   * @param validForMs counted from the arrival of the query
+   * @param refusal why the result depends on more than that; or empty
+   */
+  public record ShortcutTerms(List<String> folders, long validForMs, String refusal) {}
 
   /**
    * Says how a {@link Request} has ended.
@@ -34,9 +44,14 @@ public final class ReuseMessages {
    * @param difference if not, how the last run of the query differed in hints or settings; or empty
    */
   public record Report(
-      String key, String refusal, boolean isSkipped, String equalOperation, String difference) {
+      String key,
+      String refusal,
+      boolean isSkipped,
+      String equalOperation,
+      String difference,
+      @MayBeAbsent ShortcutTerms shortcut) {
     public static Report refused(String reason) {
-      return new Report("", reason, false, "", "");
+      return new Report("", reason, false, "", "", null);
     }
   }
 }

@@ -30,8 +30,10 @@ public final class SessionMessages {
    * The answer to a {@link RestoreRequest}.
    *
    * @param isTracked false if the state of the session cannot be recorded
+   * @param environment a hash of the server's settings and release; empty if it allows no shortcuts
    */
-  public record RestoreResult(boolean isTracked, List<RestoreFailure> notRestored) {}
+  public record RestoreResult(
+      boolean isTracked, List<RestoreFailure> notRestored, String environment) {}
 
   /** An object that could not be restored, with the reason. */
   public record RestoreFailure(

@@ -3,6 +3,9 @@ package org.libra.spark.reuse;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.apache.spark.SparkConf;
 import org.apache.spark.sql.classic.SparkSession;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -70,6 +73,13 @@ final class KeySettings {
                     && ofServer.indexOf("{" + name + "}") < 0
                     && ofServer.indexOf(":" + name + "}") < 0);
     return settings;
+  }
+
+  /** Returns the settings with which each session of a server begins. */
+  static Map<String, String> ofServer(SparkConf conf) {
+    return Stream.of(conf.getAll())
+        .filter(it -> !IGNORED_SETTINGS.matcher(it._1()).matches())
+        .collect(Collectors.toMap(it -> it._1(), it -> it._2()));
   }
 
   static boolean hasReference(String text) {

@@ -27,6 +27,7 @@ import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.ReuseMessages.Report;
 import org.libra.spark.protocol.ReuseMessages.Request;
+import org.libra.spark.protocol.ReuseMessages.ShortcutTerms;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -63,6 +64,7 @@ final class KeyedQuery {
   private final String text;
   private final String operation;
   private final String pool;
+  private final ShortcutCheck shortcut = new ShortcutCheck();
 
   private volatile SparkSession session;
   private volatile LockRegistryClient registry;
@@ -179,7 +181,7 @@ final class KeyedQuery {
   }
 
   private ResultKey keyOf(LogicalPlan plan, long since) {
-    return orRefuse(() -> ResultKey.of(request.query(), plan, session, registry, since));
+    return orRefuse(() -> ResultKey.of(request.query(), plan, session, registry, since, shortcut));
   }
 
   private <T> T orRefuse(Supplier<T> partOfKey) {
@@ -214,12 +216,23 @@ final class KeyedQuery {
    */
   private LogicalPlan skip(String equalOperation) {
     first.checkFileAccess(session.sessionState().newHadoopConf());
-    report = new Report(key, "", true, equalOperation, "");
+    report = new Report(key, "", true, equalOperation, "", shortcutTerms());
     String column = Protocol.SKIPPED_COLUMN_PREFIX + operation;
     LogicalPlan plan =
         LocalRelation$.MODULE$.apply(new StructType().add(column, DataTypes.BooleanType));
     plan.setAnalyzed();
     return plan;
+  }
+
+  private ShortcutTerms shortcutTerms() {
+    return request.wantsShortcut() ? first.shortcutTerms(session) : null;
+  }
+
+  /** Call this for each text that Spark parses. Iceberg's views leave no node in the plan. */
+  void onParsed(String parsedText) {
+    if (request.wantsShortcut()) {
+      shortcut.addText(parsedText);
+    }
   }
 
   void onNormalized(LogicalPlan plan) {
@@ -258,7 +271,14 @@ final class KeyedQuery {
         if (hasSessionChanged || !now.equals(key)) {
           throw new NotReusable("a table, a setting or the time changed while it ran");
         }
-        report = new Report(key, "", false, "", LastRuns.record(request.query(), first.settings()));
+        report =
+            new Report(
+                key,
+                "",
+                false,
+                "",
+                LastRuns.record(request.query(), first.settings()),
+                shortcutTerms());
         PRODUCERS.put(first.prefix(), asProducer(true));
         UNSTABLE.remove(request.query());
       } catch (NotReusable refusal) {

@@ -38,6 +38,7 @@ import org.apache.spark.sql.types.ObjectType;
 import org.apache.spark.unsafe.types.UTF8String;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.protocol.ReuseMessages.ShortcutTerms;
 import org.libra.spark.tables.TableSettings;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
@@ -55,15 +56,18 @@ final class ResultKey {
   private final Digest digest = new Digest();
   private final VolatileExpressions expressions;
   private final TableStates tables;
+  private final ShortcutCheck shortcut;
   private String prefix;
   private Map<String, String> settings;
 
   /** Spark takes ids from counters. The key numbers them in the order of their appearance. */
   private final Map<Object, Integer> numbers = new HashMap<>();
 
-  private ResultKey(SparkSession session, LockRegistryClient registry, long since) {
+  private ResultKey(
+      SparkSession session, LockRegistryClient registry, long since, ShortcutCheck shortcut) {
+    this.shortcut = shortcut;
     expressions = new VolatileExpressions(session.sessionState().conf().sessionLocalTimeZone());
-    tables = new TableStates(digest, session.sessionState().conf(), registry, since);
+    tables = new TableStates(digest, shortcut, session.sessionState().conf(), registry, since);
   }
 
   /**
@@ -74,6 +78,7 @@ final class ResultKey {
    *     values of variables and parameters, and the user if the query asks for it
    * @param registry has the versions of folders; null if there is none
    * @param since a {@link System#nanoTime}; the key covers all writes that had ended by then
+   * @param shortcut gets what the key depends on
    * @throws NotReusable if an equal key would not prove an equal result
    */
   static ResultKey of(
@@ -81,8 +86,9 @@ final class ResultKey {
       LogicalPlan plan,
       SparkSession session,
       LockRegistryClient registry,
-      long since) {
-    ResultKey key = new ResultKey(session, registry, since);
+      long since,
+      ShortcutCheck shortcut) {
+    ResultKey key = new ResultKey(session, registry, since, shortcut);
     key.digest.add(query);
     key.add(plan);
     key.add(plan.schema());
@@ -115,6 +121,11 @@ final class ResultKey {
    */
   void checkFileAccess(Configuration hadoop) {
     tables.access.check(hadoop);
+  }
+
+  /** Returns how long the key holds. Call this after {@link #whole}. */
+  ShortcutTerms shortcutTerms(SparkSession session) {
+    return shortcut.terms(expressions, settings, session);
   }
 
   /** Returns the settings that are part of the key. */
@@ -152,6 +163,8 @@ final class ResultKey {
     } else if (value instanceof Metadata metadata) {
       digest.add(metadata.isEmpty() ? "" : metadata.json());
     } else if (value instanceof SQLFunction function) {
+      shortcut.addFunction(function);
+      expressions.addZoneOf(function.getSQLConfigs());
       digest.add(function.name(), function.exprText(), function.queryText());
       digest.addSorted(CollectionConverters.asJava(function.properties()));
     } else if (value instanceof Class<?> type) {
@@ -186,6 +199,8 @@ final class ResultKey {
     if (plan instanceof View view) {
       digest.add(view.desc().identifier(), view.desc().viewText());
       digest.addSorted(CollectionConverters.asJava(view.desc().viewSQLConfigs()));
+      shortcut.addView(view);
+      expressions.addZoneOf(view.desc().viewSQLConfigs());
       add(view.child());
     } else if (plan instanceof CTERelationDef definition) {
       addId(definition.id());
@@ -201,6 +216,9 @@ final class ResultKey {
       add(plan.output());
       tables.add(plan);
     } else {
+      if (plan instanceof LeafNode && !(plan instanceof OneRowRelation)) {
+        shortcut.refuse("it has VALUES or range(), whose arguments the analysis computes");
+      }
       addFields(plan, 0);
     }
   }

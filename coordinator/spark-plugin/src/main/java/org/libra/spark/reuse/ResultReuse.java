@@ -2,12 +2,16 @@ package org.libra.spark.reuse;
 
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
+import java.util.TimeZone;
+import org.apache.spark.SparkContext;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ReleaseExecuteRequest;
 import org.apache.spark.connect.proto.ReleaseSessionRequest;
+import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
@@ -22,6 +26,7 @@ import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.protocol.ReuseMessages;
+import org.libra.spark.session.CatalogId;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.sparkproject.connect.grpc.Metadata;
@@ -92,6 +97,22 @@ public final class ResultReuse {
     return query == null ? null : query.report();
   }
 
+  /**
+   * Returns a hash of the settings and the release of this server. A shortcut counts only where it
+   * is the same. Returns "" if the server allows no shortcuts.
+   */
+  public static String environment(SparkContext context) {
+    String catalog = CatalogId.of(context);
+    if (catalog.isEmpty() || !UnknownExtensions.of(context.conf()).isEmpty()) {
+      return "";
+    }
+    Digest digest = new Digest();
+    digest.addSorted(KeySettings.ofServer(context.conf()));
+    digest.add(catalog, context.version(), context.sparkUser());
+    digest.add(Runtime.version(), Locale.getDefault(), TimeZone.getDefault().getID());
+    return digest.finish();
+  }
+
   private static Optional<KeyedQuery> current() {
     String session = DriverContext.localProperty(DriverContext.SESSION_ID_PROPERTY);
     return Optional.ofNullable(QUERIES.get(session + "/" + DriverContext.operationId()));
@@ -102,6 +123,10 @@ public final class ResultReuse {
         parser,
         (method, arguments, original) -> {
           Object parsed = original.run();
+          if ((parsed instanceof LogicalPlan || parsed instanceof Expression)
+              && arguments[0] instanceof String text) {
+            current().ifPresent(query -> query.onParsed(text));
+          }
           return method.getName().startsWith("parsePlan") && parsed instanceof LogicalPlan plan
               ? current()
                   .map(query -> query.planFor((String) arguments[0], plan, session))

@@ -9,6 +9,7 @@ import java.util.function.Supplier;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.execution.datasources.CatalogFileIndex;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
@@ -19,12 +20,12 @@ import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
-import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.locks.FolderVersions;
 import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.tables.Folders;
+import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -43,6 +44,7 @@ final class TableStates {
   final FileAccess access = new FileAccess();
 
   private final Digest digest;
+  private final ShortcutCheck shortcut;
   private final SQLConf settings;
   private final LockRegistryClient registry;
   private final long since;
@@ -50,8 +52,14 @@ final class TableStates {
   private boolean hasPartitionsInCatalog;
 
   /** {@link ResultKey#of} explains the last two arguments. */
-  TableStates(Digest digest, SQLConf settings, LockRegistryClient registry, long since) {
+  TableStates(
+      Digest digest,
+      ShortcutCheck shortcut,
+      SQLConf settings,
+      LockRegistryClient registry,
+      long since) {
     this.digest = digest;
+    this.shortcut = shortcut;
     this.settings = settings;
     this.registry = registry;
     this.since = since;
@@ -67,6 +75,8 @@ final class TableStates {
         throw NotReusable.unknown(table.relation().getClass());
       }
       addRelation(relation);
+      shortcut.addTable(table.catalogTable());
+      CollectionConverters.asJava(relation.location().rootPaths()).forEach(shortcut::addFolder);
     } else if (leaf instanceof DataSourceV2Relation table) {
       addRelation(table);
     } else if (leaf instanceof HiveTableRelation) {
@@ -92,6 +102,7 @@ final class TableStates {
     addOptions(relation.options());
     if (relation.table() instanceof FileTable table) {
       addFileIndex(table.getClass(), table.fileIndex());
+      shortcut.addTable(Option.empty());
       return;
     }
     String snapshot = TableFormats.icebergSnapshotVersion(relation.table());
@@ -101,8 +112,10 @@ final class TableStates {
           : NotReusable.unknown(relation.table().getClass());
     }
     digest.add(relation.table().name(), relation.identifier(), snapshot);
-    String folder = Reflection.callGetterChain(relation.table(), "table", "location");
-    access.addFolders(List.of(new Path(folder)));
+    Path folder = TableFormats.icebergLocation(relation.table());
+    access.addFolders(List.of(folder));
+    shortcut.addFolder(folder);
+    shortcut.addCatalog(relation.catalog().map(CatalogPlugin::name).getOrElse(() -> ""));
   }
 
   private void addOptions(Map<String, String> options) {
@@ -185,8 +198,12 @@ final class TableStates {
           && table.relation() instanceof HadoopFsRelation relation
           && relation.partitionSchema().nonEmpty()
           && !TableFormats.isDeltaObject(relation.location())) {
-        filesOf(relation.location())
-            .forEach(file -> all.add(table.catalogTable().get().identifier() + file));
+        FileIndex index =
+            relation.location() instanceof CatalogFileIndex whole
+                ? whole.filterPartitions(Plans.seq(List.of()))
+                : relation.location();
+        CollectionConverters.asJava(index.rootPaths()).forEach(shortcut::addPartition);
+        filesOf(index).forEach(file -> all.add(table.catalogTable().get().identifier() + file));
       }
     }
     Digest partitions = new Digest();

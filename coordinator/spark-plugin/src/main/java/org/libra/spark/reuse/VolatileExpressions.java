@@ -166,6 +166,23 @@ final class VolatileExpressions {
     return type instanceof DatetimeType && !(type instanceof DateType || type instanceof TimeType);
   }
 
+  /** Adds the time zone of a view or function. The analysis may have read today's date there. */
+  void addZoneOf(scala.collection.Map<String, String> settings) {
+    settings.get("spark.sql.session.timeZone").foreach(zones::add);
+  }
+
+  /** Returns when {@link #visibleTime} changes for the first time after this moment. */
+  Instant nextVisibleTime(Instant moment) {
+    if (parsesTimestamps) {
+      return moment.truncatedTo(ChronoUnit.MINUTES).plus(1, ChronoUnit.MINUTES);
+    }
+    return zones.stream()
+        .map(DateTimeUtils::getZoneId)
+        .map(zone -> LocalDate.ofInstant(moment, zone).plusDays(1).atStartOfDay(zone).toInstant())
+        .min(Instant::compareTo)
+        .orElseThrow();
+  }
+
   /** Returns as much of the present time as the checked expressions can see. */
   String visibleTime() {
     Instant now = Instant.now();

@@ -61,6 +61,18 @@ public final class CatalogId {
     return Hashing.sha256().hashUnencodedChars(isOnThisMachine ? text + host : text).toString();
   }
 
+  /** Returns whether a catalog ends with this server. {@code settings} are those of a session. */
+  public static boolean isEmbedded(
+      String catalog, Map<String, String> settings, SparkContext context) {
+    if (catalog.equals(Catalogs.SESSION_CATALOG)
+        && EMBEDDED.matcher(metastore(context.conf(), context.hadoopConfiguration())).find()) {
+      return true;
+    }
+    return settings.entrySet().stream()
+        .filter(it -> (it.getKey() + ".").startsWith("spark.sql.catalog." + catalog + "."))
+        .anyMatch(it -> EMBEDDED.matcher(it.getValue()).find());
+  }
+
   /** Says where the session catalog keeps its tables. */
   private static String metastore(SparkConf conf, Configuration hadoop) {
     if (!conf.get("spark.sql.catalogImplementation", "").equals("hive")) {

@@ -5,6 +5,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
@@ -65,7 +66,8 @@ public final class SessionStates {
    *
    * @return null if there is no such session
    */
-  public static RestoreResult restoreAndTrack(SessionMessages.RestoreRequest request) {
+  public static RestoreResult restoreAndTrack(
+      SessionMessages.RestoreRequest request, Supplier<String> environment) {
     SessionHolder holder = DriverContext.connectSession(request.user(), request.session());
     if (holder == null) {
       return null;
@@ -76,11 +78,13 @@ public final class SessionStates {
     HANDED_OVER.keySet().retainAll(STATES.values());
     try {
       return new RestoreResult(
-          true, STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request));
+          true,
+          STATES.computeIfAbsent(holder, SessionState::new).restoreOnce(request),
+          environment.get());
     } catch (RuntimeException error) {
       STATES.remove(holder);
       LOG.error("the state of a session is not kept", error);
-      return new RestoreResult(false, List.of());
+      return new RestoreResult(false, List.of(), "");
     }
   }
 

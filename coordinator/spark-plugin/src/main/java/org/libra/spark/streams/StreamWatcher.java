@@ -16,7 +16,10 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hooks;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkThreads;
+import org.libra.spark.locks.LockRegistries;
+import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
+import org.libra.spark.tables.WriteScope;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.collection.immutable.Map$;
@@ -70,11 +73,19 @@ public final class StreamWatcher {
           if (plan instanceof WriteToStream stream) {
             new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports).start(stream);
             starts.accept(plan, session);
+            reportScope(stream);
           } else if (SparkThreads.isOfStream(Thread.currentThread())) {
             // A short query could end between two polls.
             ALL.forEach(StreamWatcher::findQuery);
           }
         });
+  }
+
+  private static void reportScope(WriteToStream stream) {
+    LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
+    if (registry != null && !DriverContext.clientOperationId().isEmpty()) {
+      registry.reportStream(WriteScope.ofStream(stream));
+    }
   }
 
   private void start(WriteToStream plan) {

@@ -11,6 +11,7 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.tables.AddTableLocks;
+import org.libra.spark.tables.WriteScope;
 
 /** Finds the operations that {@link WriteGate} can guard, before they wait for their locks. */
 public record GuardWrites() implements PlanRule {
@@ -25,7 +26,8 @@ public record GuardWrites() implements PlanRule {
           commands.get(0) instanceof V2CreateTableAsSelectPlan create
                   && create.name() instanceof ResolvedIdentifier table
               ? Catalogs.fullName(table.catalog(), table.identifier())
-              : List.of());
+              : List.of(),
+          WriteScope.ofCommand(commands.get(0)));
     }
     return plan;
   }

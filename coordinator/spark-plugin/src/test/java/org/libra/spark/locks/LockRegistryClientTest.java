@@ -69,7 +69,7 @@ class LockRegistryClientTest {
 
   @Test
   void onlyTheAnswerToItsOwnReportDecidesAGrant() throws Exception {
-    client.reportGuarded();
+    client.reportGuarded("");
     RegistryResponse earlier = answer(client.awaitNextReport(null));
     FutureTask<Void> writer =
         new FutureTask<>(

@@ -91,6 +91,7 @@ class ResultKeyTest {
 
   private static String key(SparkSession spark, String sql) {
     QueryExecution query = spark.sql("SELECT * FROM (" + sql + "), empty").queryExecution();
-    return ResultKey.of("", query.normalized(), spark, null, 0).whole(query::optimizedPlan);
+    return ResultKey.of("", query.normalized(), spark, null, 0, new ShortcutCheck())
+        .whole(query::optimizedPlan);
   }
 }

@@ -79,7 +79,8 @@ class SessionStatesTest {
 
   private static String sendOpen(JsonNode request) throws IOException {
     SessionMessages.RestoreResult result =
-        SessionStates.restoreAndTrack(Json.read(request, SessionMessages.RestoreRequest.class));
+        SessionStates.restoreAndTrack(
+            Json.read(request, SessionMessages.RestoreRequest.class), () -> "");
     assertTrue(result.isTracked());
     return Json.write(result.notRestored());
   }

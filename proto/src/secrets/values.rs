@@ -2,12 +2,13 @@
 
 use std::ops::Range;
 
-use libra_proto::{secrets, sql};
+use super::text::redact;
+use crate::sql;
 
 /// Returns the statement's text with `?` in place of each value, and without comments. Values are strings, numbers,
 /// and the unquoted text after `SET name =` and `ADD JAR`.
-pub(crate) fn redacted(code: &str) -> String {
-    let code = &*secrets::redact(code);
+pub fn without_values(code: &str) -> String {
+    let code = &*redact(code);
     let mut text = String::with_capacity(code.len());
     let mut from = 0;
     let mut starts = true;
@@ -107,7 +108,7 @@ mod tests {
                 "CREATE TABLE t USING jdbc OPTIONS (password *********(redacted))",
             ),
         ] {
-            assert_eq!(redacted(code), expected);
+            assert_eq!(without_values(code), expected);
         }
     }
 }

@@ -1,0 +1,113 @@
+package org.libra.spark.tables;
+
+import java.io.IOException;
+import java.net.URI;
+import java.util.Locale;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import org.apache.hadoop.conf.Configuration;
+import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.RowLevelWrite;
+import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.catalyst.streaming.WriteToStream;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
+import org.libra.spark.compat.PrivateMembers;
+import org.libra.spark.compat.Reflection;
+import org.libra.spark.compat.TableFormats;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Finds the folder of the one table whose rows a write changes. Coordinators then keep the
+ * shortcuts of other tables. In doubt there is no folder, and the write ends all shortcuts.
+ */
+public final class WriteScope {
+  private static final Logger LOG = LoggerFactory.getLogger(WriteScope.class);
+  private static final Set<String> DELTA_ROW_COMMANDS =
+      Set.of("DeleteCommand", "MergeIntoCommand", "UpdateCommand");
+
+  private WriteScope() {}
+
+  /** Returns the folder of a command as the registry names it, or "". */
+  public static String ofCommand(LogicalPlan command) {
+    return orEmpty(() -> target(command));
+  }
+
+  /** Returns the folder of a streaming query as the registry names it, or "". */
+  public static String ofStream(WriteToStream stream) {
+    return orEmpty(() -> target(stream));
+  }
+
+  /**
+   * Returns the name of a folder for readers and writers. Iceberg and streams keep paths as given.
+   */
+  public static String nameOf(Path folder) throws IOException {
+    URI uri = folder.toUri();
+    if (uri.getScheme() != null && (uri.getAuthority() != null || uri.getScheme().equals("file"))) {
+      return Folders.nameInRegistry(folder);
+    }
+    Configuration hadoop = SparkSession.active().sessionState().newHadoopConf();
+    return Folders.nameInRegistry(folder.getFileSystem(hadoop).makeQualified(folder));
+  }
+
+  private static String orEmpty(Callable<Path> target) {
+    try {
+      Path folder = target.call();
+      return folder == null ? "" : nameOf(folder);
+    } catch (Exception error) {
+      LOG.debug("the folder of a write is not known", error);
+      return "";
+    }
+  }
+
+  private static Path target(LogicalPlan command) {
+    if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
+      return insert.outputPath();
+    } else if (command instanceof RowLevelWrite write) {
+      return folderOf((LogicalPlan) write.originalTable());
+    } else if (command instanceof V2WriteCommand write) {
+      return folderOf((LogicalPlan) write.table());
+    } else if (TableFormats.isDeltaObject(command)
+        && DELTA_ROW_COMMANDS.contains(command.nodeName())) {
+      return folderOf(Reflection.<LogicalPlan>callGetterChain(command, "target"));
+    }
+    return null;
+  }
+
+  private static Path target(WriteToStream stream) {
+    // With this option, the source deletes or moves the files that it has read.
+    if (stream.inputQuery().collectLeaves().exists(WriteScope::mayCleanSource)) {
+      return null;
+    }
+    return stream.sink() instanceof FileStreamSink files
+        ? new Path(PrivateMembers.folderOf(files))
+        : folderOf(stream.sink());
+  }
+
+  private static boolean mayCleanSource(LogicalPlan leaf) {
+    return leaf.productIterator().mkString().toLowerCase(Locale.ROOT).contains("cleansource");
+  }
+
+  private static Path folderOf(LogicalPlan table) {
+    LogicalPlan leaf = table.collectLeaves().size() == 1 ? table.collectLeaves().head() : null;
+    if (leaf instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
+      return files.location().rootPaths().head();
+    }
+    return leaf instanceof DataSourceV2Relation relation ? folderOf(relation.table()) : null;
+  }
+
+  private static Path folderOf(Table table) {
+    if (TableFormats.isIcebergObject(table)) {
+      return TableFormats.icebergLocation(table);
+    }
+    TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
+    return delta == null ? null : new Path(delta.folder());
+  }
+}

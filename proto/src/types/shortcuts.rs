@@ -1,0 +1,51 @@
+//! What a statement's record says about shortcuts: hits that the coordinators answer without Spark.
+
+use super::ids::JobId;
+use crate::registry::{ShortcutTerms, StatementRecord, StatementState};
+use crate::sql::{is_one_of, may_change_session, words};
+
+impl StatementRecord {
+    /// The statement whose shortcut this one has taken. `None` unless the coordinators have answered alone.
+    pub fn shortcut_taken(&self) -> Option<JobId> {
+        Some(JobId(self.reuse.as_ref()?.shortcut_job)).filter(|job| job.0 != 0)
+    }
+
+    /// Whether the coordinators have answered the statement alone.
+    pub fn is_shortcut_hit(&self) -> bool {
+        self.shortcut_taken().is_some()
+    }
+
+    /// The terms under which later statements may take this one's result without Spark.
+    pub fn shortcut_terms(&self) -> Option<&ShortcutTerms> {
+        let terms = self.shortcut.as_ref()?.terms.as_ref();
+        terms.filter(|_| self.state() == StatementState::Succeeded)
+    }
+
+    /// Why the query needed Spark although shortcuts are on. `None` if it is new, or something has changed.
+    pub fn shortcut_obstacle(&self) -> Option<&str> {
+        let obstacle = self.shortcut.as_ref()?.obstacle.as_str();
+        Some(obstacle).filter(|it| !it.is_empty() && self.active_reuse().is_some())
+    }
+
+    /// Whether the statement can change the result of a query in another session. `REFRESH` announces an outside change.
+    pub fn is_writer(&self) -> bool {
+        let refreshes = || {
+            words(&self.code)
+                .next()
+                .is_some_and(|it| is_one_of(it, &["REFRESH"]))
+        };
+        !self.is_query() && (self.can_write() || refreshes())
+    }
+
+    /// The folder below which a writer changes files. Empty if it can change anything.
+    pub fn write_scope(&self) -> &str {
+        let folder = self.written_folder.as_deref();
+        // The names of a second attempt are resolved again.
+        folder.filter(|_| !self.has_run_again).unwrap_or_default()
+    }
+
+    /// Whether Libra sends the statement to Spark itself, and it may change the state of its session.
+    pub fn may_change_session(&self) -> bool {
+        !self.only_reads && self.forwarded.is_none() && may_change_session(&self.code)
+    }
+}

@@ -1,0 +1,169 @@
+//! Makes shortcuts from statements that Spark has confirmed, and answers the statements that hit one.
+
+use libra_proto::registry::{
+    Finish, ReuseReport, SessionStateRecord, ShortcutTerms, StatementRecord, StatementState,
+};
+use libra_proto::sql::is_connection_setup;
+use libra_proto::types::JobId;
+
+use super::Step;
+use super::reuse::summary_of;
+use crate::shortcuts::{Hit, is_described};
+
+impl Step<'_> {
+    /// Completes the record of a new statement that has hit a shortcut.
+    pub(super) fn answer_hit(&mut self, statement: &mut StatementRecord, hit: &Hit) {
+        let source = &hit.source;
+        let reuse = statement.reuse.insert(Box::default());
+        (reuse.source_job, reuse.source_user) = (source.job, source.user.clone());
+        (reuse.shortcut_job, reuse.age_ms) = (hit.confirmed.job, hit.age_ms);
+        statement.result = summary_of(source);
+        statement.started_at_ms = self.now;
+        statement.ended_on_node = self
+            .session(&statement.session_id)
+            .map_or(0, |it| it.owner_node);
+        statement.access = None;
+        // That saves the later `RecordUsage`, and a second write to the history.
+        if source.usage_at_ms != 0 {
+            let usage = statement.usage.get_or_insert_default();
+            (usage.reused_results, usage.saved_core_ms) =
+                (1, source.usage.unwrap_or_default().core_ms);
+            statement.reads.clone_from(&source.reads);
+            statement.usage_at_ms = self.now;
+        }
+        if let Some(state) = hit
+            .confirmed
+            .shortcut
+            .as_ref()
+            .and_then(|it| it.state.clone())
+        {
+            self.replace_parked_state(&statement.session_id, state);
+        }
+    }
+
+    fn replace_parked_state(&mut self, id: &str, mut state: SessionStateRecord) {
+        id.clone_into(&mut state.session_id);
+        state.last = self
+            .registry
+            .records
+            .session_states
+            .get(id)
+            .map_or(0, |it| it.last);
+        for object in &mut state.objects {
+            state.last += 1;
+            object.number = state.last;
+        }
+        self.put_session_state(state);
+        self.registry.amend_session(id, |it| it.keeps_state = true);
+    }
+
+    /// Records what the plug-in says about a running query. A later report replaces it.
+    pub(super) fn confirm_query(&mut self, job: JobId, report: Option<&ReuseReport>) {
+        let with_key = report.filter(|it| !it.key.is_empty());
+        self.confirm(job, with_key.and_then(|it| it.shortcut.clone()), None);
+    }
+
+    /// Records what the owner says about a statement that is about to end.
+    pub(super) fn confirm_at_end(&mut self, job: JobId, command: &Finish) {
+        let Some(statement) = self.statement(job).ok().filter(|it| it.shortcut.is_some()) else {
+            return;
+        };
+        if !is_connection_setup(&statement.code) {
+            return self.confirm_query(job, command.reuse.as_deref());
+        }
+        let known = self
+            .registry
+            .records
+            .session_states
+            .get(&statement.session_id);
+        let state = statement.may_change_session().then(|| {
+            known
+                .map(|it| SessionStateRecord::clone(it))
+                .unwrap_or_default()
+        });
+        if state
+            .as_ref()
+            .is_none_or(|it| self.reports_state(statement, command) && is_described(it))
+        {
+            let terms = ShortcutTerms {
+                valid_for_ms: u64::MAX,
+                ..ShortcutTerms::default()
+            };
+            self.confirm(job, Some(terms), state);
+        }
+    }
+
+    fn confirm(
+        &mut self,
+        job: JobId,
+        terms: Option<ShortcutTerms>,
+        state: Option<SessionStateRecord>,
+    ) {
+        let has_address = |it: &&StatementRecord| {
+            it.shortcut
+                .as_ref()
+                .is_some_and(|it| !it.address.is_empty())
+        };
+        let Some(statement) = self.statement(job).ok().filter(has_address) else {
+            return;
+        };
+        let Ok(session) = self.session(&statement.session_id) else {
+            return;
+        };
+        let incarnation = statement.incarnation_in(session);
+        let environment = incarnation
+            .map(|it| it.environment.clone())
+            .unwrap_or_default();
+        let obstacle = if environment.is_empty() {
+            "its server has an embedded catalog, or its session was restored only in part"
+        } else if session.last_change_job > job.0 {
+            "its session may have changed while it ran"
+        } else {
+            terms.as_ref().map_or("", |it| &it.refusal)
+        };
+        let obstacle = obstacle.to_owned();
+        self.registry.update_statement(job, |statement| {
+            let shortcut = statement.shortcut.get_or_insert_default();
+            if obstacle.is_empty() {
+                (shortcut.terms, shortcut.state, shortcut.environment) =
+                    (terms, state, environment);
+            } else {
+                (shortcut.terms, shortcut.obstacle) = (None, obstacle);
+            }
+        });
+    }
+
+    /// Whether the command has all that the statement has changed, or can still change, in its session.
+    pub(super) fn reports_state(&self, statement: &StatementRecord, command: &Finish) -> bool {
+        let session = self.session(&statement.session_id).ok();
+        let report = command.session_state.as_ref().zip(session);
+        !command.needs_cleanup
+            && report.is_some_and(|(it, session)| it.spark_session_id == session.spark_session_id)
+    }
+
+    /// Notes whether the registry still knows the state of a session after this statement, which is about to end.
+    pub(super) fn note_state_report(&mut self, job: JobId, is_reported: bool) {
+        let running = self
+            .statement(job)
+            .ok()
+            .filter(|it| it.state() == StatementState::Running);
+        let Some(id) = running
+            .filter(|it| it.may_change_session())
+            .map(|it| it.session_id.clone())
+        else {
+            return;
+        };
+        let jobs = self.registry.index.sessions.get(&id);
+        let (last_job, has_cleanups) = (
+            self.registry.records.last_job,
+            jobs.is_some_and(|it| !it.cleanups.is_empty()),
+        );
+        self.registry.amend_session(&id, |session| {
+            if !is_reported {
+                session.unreported_change_job = last_job;
+            } else if job.0 > session.unreported_change_job && !has_cleanups {
+                session.unreported_change_job = 0;
+            }
+        });
+    }
+}

@@ -1,0 +1,180 @@
+//! Narrows writers to a folder, and ends them. A *detached* writer is no running statement or batch, but may change tables.
+
+use libra_proto::registry::{
+    DetachedWriter, EndBatch, LockOwner, NoteWriter, StatementError, StatementState, WriteRequest,
+    Written,
+};
+use libra_proto::safety::{self, Safety};
+use libra_proto::types::{BatchId, ErrorClass, JobId};
+
+use super::{Outcome, Step, done};
+use crate::records::is_streaming;
+use crate::writers::EVERYTHING;
+
+/// For this long, a catalog or an object store is assumed to apply a request whose sender has given up or died.
+const LATE_COMMIT_MS: u64 = 600_000;
+const MAX_FOLDER_BYTES: usize = 1_024;
+
+impl Step<'_> {
+    /// Records the folder to which the plug-in says that a statement or a stream is limited.
+    pub(super) fn narrow_writer(&mut self, owner: &LockOwner, request: &WriteRequest) {
+        let Some(statement) = self.registry.with_current_attempt(owner, &request.attempt) else {
+            return;
+        };
+        if request.asks_for_grant && safety::is_off(Safety::RevisionAtEnd) {
+            return self.registry.raise_revision(EVERYTHING);
+        }
+        let is_folder = request.folder.ends_with('/') && request.folder.len() <= MAX_FOLDER_BYTES;
+        // A pipeline starts streams, but is none.
+        if is_folder
+            && statement.written_folder.is_none()
+            && request.is_stream == is_streaming(statement)
+        {
+            self.set_write_scope(JobId(statement.job), &request.folder);
+            if request.is_stream {
+                // It may have created its table.
+                self.registry.raise_revision(EVERYTHING);
+            }
+        }
+    }
+
+    /// Takes the limit back if a commit announces another folder. A partition can lie outside of its table's folder.
+    pub(super) fn widen_writers(&mut self, owner: &LockOwner) {
+        for lock in owner.locks.iter().filter(|it| !it.changes.is_empty()) {
+            if let Some(statement) = self.registry.with_current_attempt(owner, &lock.attempt)
+                && lock
+                    .changes
+                    .iter()
+                    .any(|it| !it.starts_with(statement.write_scope()))
+            {
+                self.set_write_scope(JobId(statement.job), EVERYTHING);
+            }
+        }
+    }
+
+    fn set_write_scope(&mut self, job: JobId, scope: &str) {
+        let mut id = String::new();
+        self.registry.update_statement(job, |statement| {
+            id.clone_from(&statement.session_id);
+            statement.written_folder = Some(scope.to_owned());
+        });
+        self.statement_changed(job, &id);
+    }
+
+    /// Call this when a statement has ended that was a running writer.
+    pub(super) fn end_writer(&mut self, job: JobId) {
+        let Ok(statement) = self.statement(job) else {
+            return;
+        };
+        let scope = statement.write_scope().to_owned();
+        if statement.state() == StatementState::Failed && statement.written() == Written::Unknown {
+            let may_run = statement.error.as_ref().is_some_and(is_unknown);
+            self.detach_writer(
+                self.server_id(&statement.server),
+                job.to_string(),
+                &scope,
+                may_run,
+            );
+        }
+        if scope == EVERYTHING || !safety::is_off(Safety::RevisionAtEnd) {
+            self.registry.raise_revision(&scope);
+        }
+    }
+
+    /// Call this when an attempt of a batch has ended whose program may have run.
+    pub(super) fn end_writing_batch(&mut self, command: &EndBatch) {
+        if safety::is_off(Safety::BatchIsWriter) {
+            return;
+        }
+        let (id, may_run) = (
+            BatchId(command.batch).to_string(),
+            command.proof_of_death.is_empty(),
+        );
+        if may_run || command.error.as_ref().is_some_and(is_unknown) {
+            self.detach_writer(id.clone(), id, EVERYTHING, may_run);
+        }
+        self.registry.raise_revision(EVERYTHING);
+    }
+
+    /// Lets ended work count as a writer. `owner` is its server or batch.
+    fn detach_writer(&mut self, owner: String, name: String, scope: &str, needs_proof: bool) {
+        if !self.registry.is_sole_writer() {
+            return;
+        }
+        self.expire_writers();
+        let writers = &mut self.registry.records.revisions.detached_writers;
+        let writer = writers.entry(owner).or_insert_with(|| DetachedWriter {
+            scope: scope.to_owned(),
+            ..DetachedWriter::default()
+        });
+        if writer.scope != scope {
+            writer.scope = EVERYTHING.to_owned();
+        }
+        writer.name = name;
+        writer.needs_proof |= needs_proof;
+        writer.until_ms = self.now.saturating_add(LATE_COMMIT_MS);
+    }
+
+    /// The lost work of this server or batch runs no more. Its last requests can still land.
+    pub(super) fn note_writers_stopped(&mut self, owner: &str) {
+        let writer = self
+            .registry
+            .records
+            .revisions
+            .detached_writers
+            .get_mut(owner);
+        if let Some(writer) = writer.filter(|it| it.needs_proof) {
+            (writer.needs_proof, writer.until_ms) =
+                (false, self.now.saturating_add(LATE_COMMIT_MS));
+        }
+    }
+
+    /// A server that answers, and has no operation left to stop, runs no lost statement.
+    pub(super) fn note_answer_of(&mut self, server: &str) {
+        let id = self.server_id(server);
+        if self.registry.has_detached_writer(&id)
+            && self.registry.kept_slots(server).next().is_none()
+        {
+            self.note_writers_stopped(&id);
+        }
+    }
+
+    /// The successor of an exclusive server has the same name, but another id.
+    fn server_id(&self, name: &str) -> String {
+        self.registry
+            .server_at(name)
+            .map_or(name, |it| &it.id)
+            .to_owned()
+    }
+
+    /// Ends the detached writers whose time is over.
+    pub(super) fn expire_writers(&mut self) {
+        let writers = &mut self.registry.records.revisions.detached_writers;
+        let ended: Vec<_> = writers
+            .extract_if(.., |_, it| !it.needs_proof && it.until_ms <= self.now)
+            .collect();
+        for (_, writer) in ended {
+            self.registry.raise_revision(&writer.scope);
+        }
+    }
+
+    pub(super) fn note_writer(&mut self, command: &NoteWriter) -> Outcome {
+        let writer = DetachedWriter {
+            name: command.owner.clone(),
+            until_ms: self.now.saturating_add(command.for_ms),
+            ..DetachedWriter::default()
+        };
+        self.registry
+            .records
+            .revisions
+            .detached_writers
+            .insert(command.owner.clone(), writer);
+        self.registry.raise_revision(EVERYTHING);
+        self.expire_writers();
+        Ok(done(true))
+    }
+}
+
+fn is_unknown(error: &StatementError) -> bool {
+    error.error_class == ErrorClass::OutcomeUnknown.name()
+}

@@ -1,0 +1,131 @@
+//! Writers, and the revisions that their ends raise.
+//!
+//! **Invariant:** all work of the cluster counts as changing everything, unless it is known not to. It is a writer until its
+//! end raises a revision. So if no writer runs and no revision has risen since a moment, nothing has changed since.
+
+use std::ops::Bound::{Included, Unbounded};
+
+use libra_proto::admin::ShortcutBlocker;
+use libra_proto::registry::{BatchState, Revisions, StatementRecord};
+use libra_proto::safety::{self, Safety};
+use libra_proto::types::{BatchId, JobId};
+
+use super::state::Registry;
+
+/// The scope of a writer that can change all folders, and the catalog too.
+pub(super) const EVERYTHING: &str = "";
+/// With more folders, the catalog revision rises instead.
+const MAX_FOLDERS: usize = 4_096;
+/// A statement that has run for less is not worth an operator's attention.
+const LONG_RUN_MS: u64 = 60_000;
+
+impl Registry {
+    /// Whether the setting `results.sole-writer` is on.
+    pub(super) fn is_sole_writer(&self) -> bool {
+        self.settings().is_some_and(|it| it.sole_writer)
+    }
+
+    /// Ends the shortcuts that read in `scope`.
+    pub(super) fn raise_revision(&mut self, scope: &str) {
+        let revisions = &mut self.records.revisions;
+        revisions.latest += 1;
+        if scope == EVERYTHING || revisions.folders.len() >= MAX_FOLDERS {
+            revisions.catalog = revisions.latest;
+            revisions.folders.clear();
+        } else {
+            revisions.folders.insert(scope.to_owned(), revisions.latest);
+        }
+    }
+
+    /// Whether the catalog or one of these folders has a later revision.
+    pub(super) fn has_changed_since(&self, revision: u64, folders: &[String]) -> bool {
+        let revisions = &self.records.revisions;
+        let is_newer = |folder: &String| around(revisions, folder).any(|it| it > revision);
+        revisions.latest > revision
+            && (revisions.catalog > revision || folders.iter().any(is_newer))
+    }
+
+    /// The name of a writer that can change the catalog or one of these folders now.
+    pub(super) fn writer_of(&self, folders: &[String]) -> Option<String> {
+        let reaches = |scope: &str| {
+            scope == EVERYTHING
+                || folders
+                    .iter()
+                    .any(|it| it.starts_with(scope) || scope.starts_with(it))
+        };
+        let detached = self.records.revisions.detached_writers.values();
+        let detached = detached
+            .filter(|it| reaches(&it.scope))
+            .map(|it| it.name.clone());
+        let statements = self
+            .writing_statements()
+            .filter(|it| reaches(it.write_scope()));
+        let statements = statements.map(|it| JobId(it.job).to_string());
+        detached
+            .chain(self.writing_batches())
+            .chain(statements)
+            .next()
+    }
+
+    /// The writers that suspend exact shortcuts for long. Empty unless `results.sole-writer` is on.
+    pub fn shortcut_blockers(&self, now_ms: u64) -> Vec<ShortcutBlocker> {
+        if !self.is_sole_writer() || !self.reuses_results() {
+            return Vec::new();
+        }
+        let statements = self.writing_statements().filter(|it| {
+            it.write_scope() == EVERYTHING && now_ms.saturating_sub(it.started_at_ms) > LONG_RUN_MS
+        });
+        let running = statements
+            .map(|it| JobId(it.job).to_string())
+            .chain(self.writing_batches());
+        let running = running.map(|writer| ShortcutBlocker {
+            writer,
+            lost_with: String::new(),
+        });
+        let detached = self.records.revisions.detached_writers.iter();
+        let detached = detached.filter(|(_, it)| it.needs_proof || it.until_ms > now_ms);
+        let detached = detached.map(|(owner, it)| ShortcutBlocker {
+            writer: it.name.clone(),
+            lost_with: if it.needs_proof {
+                owner.clone()
+            } else {
+                String::new()
+            },
+        });
+        detached.chain(running).collect()
+    }
+
+    /// Whether an ended statement of this server, or this ended batch, still counts as a writer.
+    pub fn has_detached_writer(&self, owner: &str) -> bool {
+        self.records.revisions.detached_writers.contains_key(owner)
+    }
+
+    fn writing_statements(&self) -> impl Iterator<Item = &StatementRecord> {
+        let jobs = self.index.writers.iter();
+        jobs.filter_map(|job| self.statement(*job).map(AsRef::as_ref))
+    }
+
+    /// A program can write in ways that the plug-in does not see, so a batch has no scope.
+    fn writing_batches(&self) -> impl Iterator<Item = String> {
+        let batches = self
+            .unfinished_batches()
+            .filter(|it| it.state() != BatchState::Queued);
+        batches
+            .take(self.index.batches.launched as usize)
+            .filter(|it| {
+                it.state() == BatchState::Running && !safety::is_off(Safety::BatchIsWriter)
+            })
+            .map(|it| BatchId(it.batch).to_string())
+    }
+}
+
+/// The revisions of a folder, of those above it, and of those below it.
+fn around<'a>(revisions: &'a Revisions, folder: &'a str) -> impl Iterator<Item = u64> + 'a {
+    let slashes = folder.match_indices('/');
+    let above = slashes.filter_map(|(at, _)| revisions.folders.get(&folder[..=at]));
+    let later = revisions
+        .folders
+        .range::<str, _>((Included(folder), Unbounded));
+    let below = later.take_while(move |(name, _)| name.starts_with(folder));
+    above.chain(below.map(|(_, it)| it)).copied()
+}
