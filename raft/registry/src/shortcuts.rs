@@ -75,6 +75,11 @@ impl Registry {
         }
     }
 
+    /// Whether the statement would hit a shortcut now. Only `apply` decides that.
+    pub fn would_hit(&self, command: &Submit, now_ms: u64) -> bool {
+        matches!(self.look_up_shortcut(command, now_ms), Lookup::Hit(_))
+    }
+
     /// The result files that `apply` may give to this statement. Its proposer checks that they can be read.
     pub fn shortcut_files(&self, command: &Submit) -> BTreeMap<JobId, ResultManifest> {
         let session = self.records.sessions.get(&command.session_id);

@@ -133,7 +133,16 @@ mod tests {
     fn every_safety_has_a_case_that_finds_it_out() {
         // The stub of `cluster` has no guarded writes. The simulation notices these two.
         let of_writes = [Safety::WriteGate, Safety::CommitBarrier];
-        for safety in Safety::ALL.into_iter().filter(|it| !of_writes.contains(it)) {
+        // `libra-chaos shortcuts --without-rules` notices these.
+        let of_shortcuts = [
+            Safety::RevisionAtEnd,
+            Safety::BatchIsWriter,
+            Safety::HandOverIsWriter,
+            Safety::SessionReport,
+            Safety::ReplicatedRevision,
+        ];
+        let is_elsewhere = |it: &Safety| of_writes.contains(it) || of_shortcuts.contains(it);
+        for safety in Safety::ALL.into_iter().filter(|it| !is_elsewhere(it)) {
             let name = safety.name();
             assert!(CASES.iter().any(|case| case.off == name), "{name}");
         }

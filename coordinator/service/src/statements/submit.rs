@@ -87,15 +87,19 @@ impl StatementService {
         if let Some(context) = context {
             (submit.traceparent, submit.tracestate) = (context.to_string(), context.state);
         }
+        self.exclude_unreadable_results(&mut submit).await;
+        let now_ms = self.core.now_ms();
         // Only requests without an Idempotency-Key are refused while Spark is down. A request with a key may be a
         // repetition, which must still find its statement.
-        if submit.idempotency_key.is_empty() {
-            self.servers.refuse_if_dead(&self.server_of(&submit))?;
+        if submit.idempotency_key.is_empty()
+            && let Err(dead) = self.servers.refuse_if_dead(&self.server_of(&submit))
+            && !self.core.view(|it| it.would_hit(&submit, now_ms))
+        {
+            return Err(dead);
         }
         if let Ok(session) = submit.session_id.parse() {
             self.sessions.wait_for_drain(caller, &session).await;
         }
-        self.exclude_unreadable_results(&mut submit).await;
         let creates = submit.create_if_missing.is_some();
         let shared = submit.session_id == SHARED_SESSION && !creates;
         let (operation_id, has_key) = (

@@ -159,6 +159,14 @@ impl ResultReader {
         self.inner.truncated
     }
 
+    /// Whether the rows can be read now. A remote file whose index is cached opens without a call to its holders.
+    pub(crate) async fn is_available(&self) -> bool {
+        match &self.inner.source {
+            Source::Remote(remote) => remote.has_holder().await,
+            Source::File(_) | Source::Memory(_) | Source::Segment(_) => true,
+        }
+    }
+
     /// Runs a read outside the async threads, because it may block. Exception: reads from memory run directly.
     async fn run<T: Send + 'static>(
         &self,

@@ -261,6 +261,11 @@ impl Remote {
         }
     }
 
+    /// Whether one of the holders answers that it has the file.
+    pub(super) async fn has_holder(&self) -> bool {
+        self.open().await.is_ok()
+    }
+
     /// Requests the index of the file from a holder, and also all bytes if the file is small.
     async fn open(&self) -> Result<(Index, Option<Bytes>), NoHolder> {
         let mut attempts = Attempts::begin();

@@ -54,7 +54,10 @@ impl ResultStorePort for ResultStore {
     }
 
     async fn can_read(&self, job: JobId, manifest: &ResultManifest) -> bool {
-        self.reader(job, manifest).await.is_ok()
+        match self.reader(job, manifest).await {
+            Ok(reader) => reader.is_available().await,
+            Err(_) => false,
+        }
     }
 }
 

@@ -85,15 +85,9 @@ impl Step<'_> {
             self.check_streaming_queries(command)?;
         }
         let starts = create.is_none() && !changes_group && self.starts_at_once(command);
-        let is_hit = || {
-            matches!(
-                self.registry.look_up_shortcut(command, self.now),
-                Lookup::Hit(_)
-            )
-        };
         if !starts
             && let Err(full) = self.check_queue(command)
-            && (create.is_some() || changes_group || !is_hit())
+            && (create.is_some() || changes_group || !self.registry.would_hit(command, self.now))
         {
             return Err(full);
         }

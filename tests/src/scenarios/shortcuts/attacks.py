@@ -12,7 +12,7 @@ from pathlib import Path
 import pyarrow
 import pyarrow.parquet
 
-from libra_kit import LivySession, equal, fails, request, spark_session, wait_until
+from libra_kit import HttpError, LivySession, equal, fails, request, spark_session, wait_until
 from world import (
     FORMATS, IS_LAKE, NODES, ORDER, STALENESS_SECONDS, TOKENS, Counter, Reader, Session, admin, connect, folder, is_shortcut, libra,
     new_name, reading, require,
@@ -38,6 +38,19 @@ def is_refused(session, sql, reason):
     for _ in range(3):
         statement = session.ask(sql)
         assert not is_shortcut(statement) and reason in statement.get("noShortcut", ""), statement
+
+
+def until_it_works(what, call):
+    def works():
+        with contextlib.suppress(HttpError, OSError):
+            return call()
+
+    wait_until(what, works)
+
+
+def until_spark_answers():
+    for node in range(3):
+        until_it_works("Spark answers again", lambda: Session("admin", node).sql("SELECT 1"))
 
 
 def two_schemas():
@@ -302,10 +315,28 @@ def attack_19_a_change_of_the_session_is_never_reported():
     with paused(ORDER["sparkPid"]):
         first.cancel(script)
         first.ended(script)
+    until_spark_answers()
     server = re.search(r"sc://[\d.:]+", libra("servers list"))[0]
     libra(f"locks release {server} --yes")
     first.gets("TABLE t", 1)
     second.gets("TABLE t", 0)
+
+
+@attack(applies=not IS_LAKE)
+def an_open_session_hits_while_its_server_is_unavailable():
+    counter = Counter()
+    alice.hit(counter.query)
+
+    def is_unavailable():
+        try:
+            alice.submit("SELECT 1", wait=3)
+        except HttpError as error:
+            return "spark-stopped" in str(error)
+
+    with paused(ORDER["sparkPid"]):
+        wait_until("Libra refuses other statements", is_unavailable)
+        assert is_shortcut(alice.ask(counter.query))
+    until_spark_answers()
 
 
 @attack()
@@ -384,16 +415,13 @@ def clients_connect_and_hit_while_their_group_has_no_server():
 
 def crash(node):
     """The node's watchdog starts it again."""
+
     def coordinator():
         return subprocess.run(["pgrep", "-P", str(NODES[node]["watchdog"])], capture_output=True, text=True).stdout.strip()
 
-    def is_ready():
-        with contextlib.suppress(Exception):
-            return coordinator() != old and Session("admin", node).page("/actuator/health/readiness")
-
     old = coordinator()
     os.kill(int(old), signal.SIGKILL)
-    wait_until("the node is back", is_ready)
+    until_it_works("the node is back", lambda: coordinator() != old and Session("admin", node).page("/actuator/health/readiness"))
 
 
 @attack()

@@ -148,7 +148,9 @@ fn each_safety_that_is_off_is_seen() -> Result<()> {
 }
 
 fn detect(safety: Safety) -> Result<()> {
-    let (test, words) = safeties::test_for(safety);
+    let Some((test, words)) = safeties::test_for(safety) else {
+        return Ok(());
+    };
     let mut errors = String::new();
     for seed in 1..=MAX_SEEDS {
         let output = process(test, seed, safety.name())?;

@@ -27,8 +27,8 @@ const LEASE: Duration = Duration::from_millis(1_210);
 const A_WHILE: Duration = Duration::from_secs(3);
 
 /// The test that needs a safety check, and a part of its error message without the check.
-pub(crate) fn test_for(safety: Safety) -> (&'static str, &'static str) {
-    match safety {
+pub(crate) fn test_for(safety: Safety) -> Option<(&'static str, &'static str)> {
+    Some(match safety {
         Safety::EpochCheck => ("a_session_moves_again_and_again", "under its old epoch"),
         Safety::SyncBeforeAck => ("the_power_fails", "starts again"),
         Safety::ReadIndex => ("the_leader_is_cut_off", "stale read"),
@@ -40,7 +40,13 @@ pub(crate) fn test_for(safety: Safety) -> (&'static str, &'static str) {
         Safety::WriteGate | Safety::CommitBarrier => {
             ("writes_survive_a_killed_server", "has taken effect twice")
         }
-    }
+        // They need the plug-in: `libra-chaos shortcuts --without-rules`.
+        Safety::RevisionAtEnd
+        | Safety::BatchIsWriter
+        | Safety::HandOverIsWriter
+        | Safety::SessionReport
+        | Safety::ReplicatedRevision => return None,
+    })
 }
 
 /// A session moves between nodes while its statements end. Late commands of old owners must be

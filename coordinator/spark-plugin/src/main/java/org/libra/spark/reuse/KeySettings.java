@@ -19,8 +19,11 @@ final class KeySettings {
   /** The settings that differ between equal servers, and the switch for reuse itself. */
   private static final Pattern IGNORED_SETTINGS =
       Pattern.compile(
-          "spark[.](app[.](id|name|startTime|submitTime)|driver[.](host|port|bindAddress)|ui[.]port"
-              + "|connect[.]grpc[.]binding[.].*|local[.]dir|libra[.]reuseResults)");
+          "spark[.](app[.](id|name|startTime|submitTime|attempt[.]id|initial[.].*)"
+              + "|driver[.](host|port|bindAddress|appUIAddress)|ui[.](port|proxyBase)"
+              + "|connect[.](grpc[.]binding[.].*|authenticate[.]token)"
+              + "|kubernetes[.](driver[.](pod[.]name|label[.].*)|executor[.]podNamePrefix)"
+              + "|yarn[.]app[.].*|.*AmIpFilter[.].*|local[.]dir|libra[.]reuseResults)");
 
   /**
    * Pools, tags, descriptions, and variables: names without a dot. Only Hive's reader for ORC has a
