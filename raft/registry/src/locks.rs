@@ -8,6 +8,7 @@ use libra_proto::safety::{self, Safety};
 use libra_proto::types::{AbandonedCommit, BatchId, JobId, LockAnswer, LockReport, QueuedLock};
 
 use super::state::Registry;
+use super::writers::server_of;
 
 /// How long the record of a dead process stays, so that all nodes see its proof.
 const KEEP_DEAD_MS: u64 = 600_000;
@@ -120,9 +121,11 @@ impl Registry {
             .filter(|it| it.lost_write().is_some())
     }
 
-    /// Whether a process has a lock, or the commit grant of a statement that has not ended.
+    /// Whether a process has a lock, the commit grant of a statement that has not ended, or a lost writer.
     pub fn is_needed(&self, owner: &LockOwner) -> bool {
-        !owner.locks.is_empty() || self.has_open_grant(owner)
+        !owner.locks.is_empty()
+            || self.has_open_grant(owner)
+            || self.unproven_writers().any(|it| it == server_of(owner))
     }
 
     /// Whether a table or a statement must wait for proof of death if this process is lost.

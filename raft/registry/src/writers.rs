@@ -6,7 +6,7 @@
 use std::ops::Bound::{Included, Unbounded};
 
 use libra_proto::admin::ShortcutBlocker;
-use libra_proto::registry::{BatchState, Revisions, StatementRecord};
+use libra_proto::registry::{BatchState, LockOwner, Revisions, StatementRecord};
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, JobId};
 
@@ -100,6 +100,14 @@ impl Registry {
         self.records.revisions.detached_writers.contains_key(owner)
     }
 
+    /// The servers and batches whose lost work counts as a writer until they are known to be dead.
+    pub fn unproven_writers(&self) -> impl Iterator<Item = &str> {
+        let writers = self.records.revisions.detached_writers.iter();
+        writers
+            .filter(|(_, it)| it.needs_proof)
+            .map(|(owner, _)| owner.as_str())
+    }
+
     fn writing_statements(&self) -> impl Iterator<Item = &StatementRecord> {
         let jobs = self.index.writers.iter();
         jobs.filter_map(|job| self.statement(*job).map(AsRef::as_ref))
@@ -116,6 +124,15 @@ impl Registry {
                 it.state() == BatchState::Running && !safety::is_off(Safety::BatchIsWriter)
             })
             .map(|it| BatchId(it.batch).to_string())
+    }
+}
+
+/// The id of the server or batch that a process belongs to.
+pub(super) fn server_of(owner: &LockOwner) -> &str {
+    if owner.server_id.is_empty() {
+        &owner.server
+    } else {
+        &owner.server_id
     }
 }
 

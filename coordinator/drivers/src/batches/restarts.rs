@@ -1,5 +1,6 @@
 //! What follows the death of a program: its proof, which frees the program's locks, and the restart.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,11 +59,13 @@ pub(super) async fn prove_deaths(launches: &Launches) {
     }
 }
 
-/// The running batches, and the ended ones whose programs may still run and have locks.
+/// The running batches, and the ended ones whose programs may still run, and have locks or suspend shortcuts.
 fn without_proof(registry: &Registry) -> Vec<Arc<BatchRecord>> {
-    let owners = registry
-        .lock_owners()
-        .filter_map(|it| registry.batch(it.server.parse().ok()?));
+    let owners = registry.lock_owners().map(|it| it.server.as_str());
+    let owners: BTreeSet<_> = owners.chain(registry.unproven_writers()).collect();
+    let owners = owners
+        .into_iter()
+        .filter_map(|it| registry.batch(it.parse().ok()?));
     let all = registry
         .unfinished_batches()
         .chain(owners.filter(|it| it.state().has_ended()));

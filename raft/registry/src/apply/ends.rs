@@ -102,6 +102,10 @@ impl Step<'_> {
         self.end_in_epoch(command.epoch, job, end);
         if command.needs_cleanup {
             self.keep_slot(job);
+        } else if let Ok(ended) = self.statement(job)
+            && ended.written() == Written::Unknown
+        {
+            self.note_answer_of(&ended.server.clone());
         }
         Ok(done(true))
     }
@@ -127,7 +131,11 @@ impl Step<'_> {
         let owner = self.session(&id).map_or(0, |session| session.owner_node);
         let written = written_of(statement, &end);
         let error = end.error.map(|it| self.with_open_commit(statement, it));
+        let (was_sent, is_in_doubt) = (!statement.waits_again, statement.is_in_doubt());
         if let Some(write) = statement.write.clone() {
+            if is_in_doubt && written == Written::Unknown {
+                self.detach_lost_commit(job, &write);
+            }
             self.free_locks_of(&write, false);
         }
         let is_writer = self.registry.index.writers.contains(&job);
@@ -152,7 +160,7 @@ impl Step<'_> {
         self.statement_changed(job, &id);
         self.session_changed(&id);
         if is_writer {
-            self.end_writer(job);
+            self.end_writer(job, was_sent);
         }
         self.emit_end(epoch, job);
         self.release_next(&id);

@@ -12,6 +12,7 @@ use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Outcome, Step, done, malformed};
+use crate::writers::server_of;
 
 /// With more folders, the older half is forgotten. Then Spark lists the files of those tables once more.
 const MAX_FOLDERS: usize = 4_096;
@@ -171,11 +172,7 @@ impl Step<'_> {
             proof: command.proof.clone(),
             at_ms: self.now,
         });
-        let id = if owner.server_id.is_empty() {
-            owner.server.clone()
-        } else {
-            owner.server_id.clone()
-        };
+        let id = server_of(owner).to_owned();
         self.note_writers_stopped(&id);
         self.free_locks_of_dead(&command.process, outlasts_death);
         Ok(done(true))

@@ -1,15 +1,15 @@
 //! Narrows writers to a folder, and ends them. A *detached* writer is no running statement or batch, but may change tables.
 
 use libra_proto::registry::{
-    DetachedWriter, EndBatch, LockOwner, NoteWriter, StatementError, StatementState, WriteRequest,
-    Written,
+    DetachedWriter, EndBatch, GuardedWrite, LockOwner, NoteWriter, StatementError, StatementState,
+    WriteRequest, Written,
 };
 use libra_proto::safety::{self, Safety};
 use libra_proto::types::{BatchId, ErrorClass, JobId};
 
 use super::{Outcome, Step, done};
 use crate::records::is_streaming;
-use crate::writers::EVERYTHING;
+use crate::writers::{EVERYTHING, server_of};
 
 /// For this long, a catalog or an object store is assumed to apply a request whose sender has given up or died.
 const LATE_COMMIT_MS: u64 = 600_000;
@@ -61,13 +61,28 @@ impl Step<'_> {
         self.statement_changed(job, &id);
     }
 
-    /// Call this when a statement has ended that was a running writer.
-    pub(super) fn end_writer(&mut self, job: JobId) {
+    /// Call this when a statement gives up a commit whose server is lost. The statement names its next server by now.
+    pub(super) fn detach_lost_commit(&mut self, job: JobId, write: &GuardedWrite) {
+        if let Some(owner) = self.registry.lock_owner(&write.process) {
+            self.detach_writer(
+                server_of(owner).to_owned(),
+                job.to_string(),
+                EVERYTHING,
+                owner.death.is_none(),
+            );
+        }
+    }
+
+    /// Call this when a statement has ended that was a running writer. `was_sent`: it has run on its present server.
+    pub(super) fn end_writer(&mut self, job: JobId, was_sent: bool) {
         let Ok(statement) = self.statement(job) else {
             return;
         };
         let scope = statement.write_scope().to_owned();
-        if statement.state() == StatementState::Failed && statement.written() == Written::Unknown {
+        if was_sent
+            && statement.state() == StatementState::Failed
+            && statement.written() == Written::Unknown
+        {
             let may_run = statement.error.as_ref().is_some_and(is_unknown);
             self.detach_writer(
                 self.server_id(&statement.server),
@@ -126,6 +141,17 @@ impl Step<'_> {
         if let Some(writer) = writer.filter(|it| it.needs_proof) {
             (writer.needs_proof, writer.until_ms) =
                 (false, self.now.saturating_add(LATE_COMMIT_MS));
+        }
+    }
+
+    /// Libra can forget a server that it cannot reach. If the registry knows its process, the proof of its death is still due.
+    pub(super) fn note_removal_of(&mut self, id: &str) {
+        if !self
+            .registry
+            .lock_owners()
+            .any(|it| it.server_id == id && it.death.is_none())
+        {
+            self.note_writers_stopped(id);
         }
     }
 

@@ -93,10 +93,11 @@ impl Step<'_> {
                 || statement.attempts >= MAX_ATTEMPTS)
                 .then(|| unwritten(statement, "it has lost two servers, and may be the cause")),
         };
-        self.free_locks_of(
-            &write,
-            !matches!(outcome, resolve_write::Outcome::Unknown(_)),
-        );
+        let is_decided = !matches!(outcome, resolve_write::Outcome::Unknown(_));
+        if !is_decided {
+            self.detach_lost_commit(job, &write);
+        }
+        self.free_locks_of(&write, is_decided);
         self.registry.update_statement(job, |statement| {
             statement.recovered = matches!(outcome, resolve_write::Outcome::Found(_));
             // The plug-in guards a second attempt from its start.

@@ -236,6 +236,19 @@ fn attacks_9_and_10_a_lost_write_blocks_until_ten_minutes_after_its_stop() {
 }
 
 #[test]
+fn attack_10_a_failed_commit_on_a_working_server_needs_no_proof() {
+    let mut bench = bench();
+    let writer = bench.send_to("b", INSERT);
+    bench.done(Kind::Finish(Finish {
+        error: Some(error("LIBRA_OUTCOME_UNKNOWN")),
+        ..finish(writer, 1, Failed)
+    }));
+    assert!(!bench.hits() && !bench.hits());
+    bench.now += 600_000;
+    assert!(!bench.hits() && bench.hits());
+}
+
+#[test]
 fn attacks_13_and_26_a_shortcut_counts_only_on_an_equal_server() {
     for (environment, hits) in [
         ("environment", [true, true]),

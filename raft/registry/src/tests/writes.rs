@@ -261,3 +261,23 @@ fn attack_19_death_passes_the_lock_to_the_recovery() {
     assert!(bench.starts_again());
     assert_eq!(bench.registry.locks().count(), 0);
 }
+
+#[test]
+fn a_commit_that_stays_unknown_suspends_shortcuts_until_the_death_of_its_own_server() {
+    for closes in [false, true] {
+        let mut bench = guarded(Some("receipt"));
+        bench.change_settings(|it| it.sole_writer = true);
+        bench.loses_server();
+        if closes {
+            bench.done(close("a"));
+        } else {
+            bench.resolves(1, Outcome::Unknown("why".to_owned()));
+        }
+        assert_eq!(Vec::from_iter(bench.registry.unproven_writers()), [SERVER]);
+        bench.done(death());
+        assert!(
+            bench.registry.unproven_writers().next().is_none()
+                && bench.registry.has_detached_writer(SERVER)
+        );
+    }
+}

@@ -23,6 +23,7 @@ final class KeySettings {
               + "|driver[.](host|port|bindAddress|appUIAddress)|ui[.](port|proxyBase)"
               + "|connect[.](grpc[.]binding[.].*|authenticate[.]token)"
               + "|kubernetes[.](driver[.](pod[.]name|label[.].*)|executor[.]podNamePrefix)"
+              + "|.*Env[.]SPARK_LIBRA_SECRET"
               + "|yarn[.]app[.].*|.*AmIpFilter[.].*|local[.]dir|libra[.]reuseResults)");
 
   /**
