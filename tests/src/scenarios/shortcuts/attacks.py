@@ -257,9 +257,10 @@ def attack_14_the_analysis_reads_the_clock():
 @attack(applies=IS_LAKE)
 def attack_15_time_travel_reads_another_table():
     counter, moments = Counter("iceberg"), new_name()
-    admin.sql(f"CREATE TABLE {moments} USING parquet AS SELECT now() AS at")
+    admin.sql(f"CREATE TABLE {moments} USING parquet LOCATION '{folder(moments)}' AS SELECT now() AS at")
     counter.insert()
-    sql = f"{counter.query} TIMESTAMP AS OF (SELECT max(at) FROM {moments})"
+    # Spark 4.1 cannot plan this subquery if it names the table.
+    sql = f"{counter.query} TIMESTAMP AS OF (SELECT max(at) FROM parquet.`{folder(moments)}`)"
     admin.gets(sql, 0)
     admin.sql(f"INSERT INTO {moments} SELECT now()")
     admin.gets(sql, 1)
