@@ -172,7 +172,8 @@ def a_stream_suspends_only_the_shortcuts_of_its_table():
     spark.stop()
 
 
-@attack()
+# Iceberg's parser refuses functions with parameters.
+@attack(applies=not IS_LAKE)
 def attacks_5_and_6_views_functions_scripts_and_an_analysis_that_writes():
     counter, view, function, spark = Counter(), new_name(), new_name(), pyspark()
     sql = f"SELECT {function}(n) FROM {view}"

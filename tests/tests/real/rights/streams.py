@@ -146,6 +146,8 @@ def a_stream_keeps_its_session_and_a_paused_server_its_checkpoint():
     # At this sharing level, the idle timeout can be shorter than an hour.
     call("admin", "PUT", "server-groups/own", {"sharing": "server-per-user"})
     call("admin", "PUT", "pools/own", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR", "serverGroup": "own"})
+    # The launch takes longer than that timeout, and only a statement counts as activity.
+    Rest(NODES[0].url, TOKENS["bob"]).sql("SELECT 1", pool="own")
     elsewhere = spark_session(f"{remote('bob')};x-libra-pool=own")
     query = start(rate(elsewhere), "kept", "kept")
     os.killpg(SERVER_GROUP, signal.SIGSTOP)
