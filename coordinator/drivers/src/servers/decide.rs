@@ -99,6 +99,8 @@ pub(super) struct Exit {
     pub(super) reason: String,
 }
 
+const LOST_SUBMISSION: &str = "its launcher has failed before it recorded the id of the driver";
+
 /// The next step for a server.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Act {
@@ -230,6 +232,10 @@ fn ready(server: &ServerRecord, observed: &Observed) -> Option<Act> {
         _ => {}
     }
     let is_cold = server.session_id.is_empty() && !server.warm;
+    // Without the id nobody could prove its death, and its locks would wait for an operator.
+    if is_cold && !observed.is_launcher_up && recorded_submission(server).is_empty() {
+        return Some(Act::Replace(LOST_SUBMISSION));
+    }
     is_cold.then_some(Act::WarmUp)
 }
 
@@ -466,7 +472,8 @@ mod tests {
             ("the network is down", "unreachable=60 silent=99", None),
             ("its machine is gone", "unreachable=61 silent=61", lost),
             ("it still reports", "unreachable=99 silent=2", None),
-            ("no session has it yet", "spare", Some(Act::WarmUp)),
+            ("no session has it yet", "spare id=d-1", Some(Act::WarmUp)),
+            ("its id is lost", "spare", Some(Act::Replace(LOST_SUBMISSION))),
             ("it is warm", "spare warm", None),
             ("others leave it cold", "spare other-controller", None),
         ];

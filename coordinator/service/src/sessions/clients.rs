@@ -170,6 +170,9 @@ impl SessionService {
         let config = self.core.config();
         // A call that only wakes its session need not name a pool.
         let live = self.client_session(id).filter(|it| it.state().is_live());
+        let is_open = live
+            .as_ref()
+            .is_some_and(|it| it.state() == SessionState::Open);
         let group = live.map_or_else(
             || self.pools.group_for(caller, &new.pool),
             |it| it.group().to_owned(),
@@ -209,7 +212,10 @@ impl SessionService {
             create.server_group.clone_from(&parent.server_group);
             create.new_server = None;
         }
-        self.servers.refuse_if_dead(&create.server)?;
+        // An open session may still hit a shortcut.
+        if !is_open || new.needs_server {
+            self.servers.refuse_if_dead(&create.server)?;
+        }
         let parent_id = parent.as_ref().map(|parent| parent.session_id.clone());
         let clone_of = parent.and_then(|parent| parent.incarnation);
         create.spark_session_id = new.spark_session_id;

@@ -12,7 +12,7 @@ from pathlib import Path
 import pyarrow
 import pyarrow.parquet
 
-from libra_kit import HttpError, LivySession, equal, fails, request, spark_session, wait_until
+from libra_kit import HttpError, LivySession, Rest, equal, fails, request, spark_session, wait_until
 from world import (
     FORMATS, IS_LAKE, NODES, ORDER, STALENESS_SECONDS, TOKENS, Counter, Reader, Session, admin, connect, folder, is_shortcut, libra,
     new_name, reading, require,
@@ -327,7 +327,9 @@ def attack_19_a_change_of_the_session_is_never_reported():
 @attack(applies=not IS_LAKE)
 def an_open_session_hits_while_its_server_is_unavailable():
     counter = Counter()
-    alice.hit(counter.query)
+    sessions = [Rest(alice.url, TOKENS["alice"]), alice]
+    for session in sessions:
+        session.sql(counter.query)
 
     def is_unavailable():
         try:
@@ -337,7 +339,7 @@ def an_open_session_hits_while_its_server_is_unavailable():
 
     with paused(ORDER["sparkPid"]):
         wait_until("Libra refuses other statements", is_unavailable)
-        assert is_shortcut(alice.ask(counter.query))
+        assert all(is_shortcut(it.run(counter.query)) for it in sessions)
     until_spark_answers()
 
 
