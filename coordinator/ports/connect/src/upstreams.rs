@@ -165,10 +165,7 @@ impl Upstreams {
                         needs_server: true,
                         ..new
                     };
-                    self.services
-                        .sessions
-                        .open_client_session(caller, &id, new)
-                        .await?
+                    Box::pin(self.services.sessions.open_client_session(caller, &id, new)).await?
                 }
             };
             let upstream = self.connect(id.clone(), &record, &ids.session_id)?;

@@ -114,9 +114,12 @@ impl AuthService {
         };
         if purpose == Purpose::Work && self.core.leader().is_none() {
             // The token may have been revoked meanwhile. An election must not fail the request.
-            self.core
-                .read_index(&self.core.caller(Instant::now()))
-                .await?;
+            Box::pin(async {
+                self.core
+                    .read_index(&self.core.caller(Instant::now()))
+                    .await
+            })
+            .await?;
         }
         let bootstrap = self.core.options.config.security.bootstrap_token.as_ref();
         let is_bootstrap = bootstrap.is_some_and(|it| hash(it.reveal()) == hash(token));
