@@ -92,14 +92,16 @@ def a_hit_needs_no_spark_and_outlasts_writes_of_other_tables():
 def attack_1_a_query_between_the_commit_and_the_new_partitions():
     place = folder(new_name())
     counter, writer = Counter("partitioned", place), Session("admin")
-    sql = f"SELECT count(*) FROM {counter.name}"
-    alice.hit(sql)
+    # A query of all partitions would see them change while it runs, and leave no shortcut.
+    queries = [f"SELECT count(*) FROM {counter.name} WHERE p = {p}" for p in range(1, 100, 20)]
+    alice.hit(queries[0])
     writer.sql("SET spark.sql.addPartitionInBatch.size = 1")
     write = writer.submit(f"INSERT INTO {counter.name} SELECT 1, id FROM range(1, 100, 1, 1)")
     wait_until("the first new partition", lambda: len(admin.sql(f"SHOW PARTITIONS {counter.name}")) > 1)
-    assert alice.value(sql) < 100, "the write was too fast"
+    assert 0 in [alice.value(sql) for sql in queries], "the write was too fast"
     writer.rows_of(write)
-    alice.gets(sql, 100)
+    for sql in queries:
+        alice.gets(sql, 1)
 
 
 @attack(applies=IS_LAKE)
