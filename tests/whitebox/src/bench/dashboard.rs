@@ -109,7 +109,7 @@ impl Dashboard {
 
     async fn run(&self, viewer: usize, user: &str, sql: &str) -> Result<()> {
         let api = self.site.cluster.api(viewer as u64 % 3 + 1)?;
-        let request = api.request(Method::POST, "sessions/default/statements?wait=120");
+        let request = api.request(Method::POST, "sessions/default/statements?wait=60");
         let reply = api
             .send(
                 request
