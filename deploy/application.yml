@@ -224,6 +224,13 @@ libra:
     # file:
     # redacted: without values; full: without secrets only; none: no text of statements.
     sql: redacted
+  lineage:
+    # Receiver of OpenLineage events, such as `http://marquez:5000`; unset = no lineage.
+    # url:
+    # Namespace of the jobs in these events.
+    namespace: libra
+    # Bearer token for the receiver, better as LIBRA_LINEAGE_API_KEY.
+    # api-key:
   log:
     # text, or json with one object per line.
     format: text

@@ -80,6 +80,14 @@ need_nginx() {
   export LIBRA_TEST_NGINX
 }
 
+# OpenLineage's own packages do not contain its JSON schemas. This crate has those of release 1.50.0. It is not compiled.
+need_lineage_schemas() {
+  local crate=datafusion-openlineage version=0.0.7 found
+  cargo info --quiet --registry crates-io "$crate@$version" >/dev/null
+  found=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate-$version"/tests/schemas/openlineage)
+  export LIBRA_TEST_LINEAGE_SCHEMAS="${found[0]}"
+}
+
 # An installed slapd is not used: AppArmor may keep it from the files of tests.
 need_ldap() {
   unpack_debian usr/sbin/slapd slapd

@@ -245,6 +245,27 @@ groups:
         annotations:
           summary: "{{ $value }} slot(s) are held by operations that Spark could not be told to stop"
 
+  - name: libra-lineage
+    rules:
+      - alert: LibraLineageNotSent
+        expr: max by (job) (libra_lineage_failing) > 0 or min by (job) (libra_lineage_unsent_runs) > 10000
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The receiver of lineage is down, or too slow
+          description: "`libra admin doctor` shows the last error. The runs wait in the history, up to a limit."
+      - alert: LibraLineageDropped
+        expr: max by (job) (increase(libra_lineage_dropped_runs_total[15m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: Runs have left the history before their lineage was sent
+      - alert: LibraLineageRejected
+        expr: max by (job) (increase(libra_lineage_rejected_runs_total[15m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The receiver of lineage has rejected runs
+          description: The leader's log names their statements and batches.
+
   - name: libra-results
     rules:
       - alert: LibraResultsLost

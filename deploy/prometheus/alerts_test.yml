@@ -305,6 +305,48 @@ tests:
             exp_annotations:
               summary: 'A Spark process has stopped answering during a commit'
               description: 'Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.'
+  - name: LibraLineageNotSent
+    interval: 1m
+    input_series:
+      - {series: 'libra_lineage_failing{job="down",instance="a"}', values: '1x15'}
+      - {series: 'libra_lineage_unsent_runs{job="slow",instance="a"}', values: '20000x15'}
+      - {series: 'libra_lineage_unsent_runs{job="busy",instance="a"}', values: '500x15'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: LibraLineageNotSent, exp_alerts: []}
+      - eval_time: 11m
+        alertname: LibraLineageNotSent
+        exp_alerts:
+          - exp_labels: {job: "down", severity: "ticket"}
+            exp_annotations: &lineage_not_sent
+              summary: 'The receiver of lineage is down, or too slow'
+              description: '`libra admin doctor` shows the last error. The runs wait in the history, up to a limit.'
+          - exp_labels: {job: "slow", severity: "ticket"}
+            exp_annotations: *lineage_not_sent
+  - name: LibraLineageDropped
+    interval: 1m
+    input_series:
+      - {series: 'libra_lineage_dropped_runs_total{job="libra",instance="a"}', values: '3x5 4x5'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: LibraLineageDropped, exp_alerts: []}
+      - eval_time: 8m
+        alertname: LibraLineageDropped
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "ticket"}
+            exp_annotations:
+              summary: 'Runs have left the history before their lineage was sent'
+  - name: LibraLineageRejected
+    interval: 1m
+    input_series:
+      - {series: 'libra_lineage_rejected_runs_total{job="libra",instance="a"}', values: '0x5 1x5'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: LibraLineageRejected, exp_alerts: []}
+      - eval_time: 8m
+        alertname: LibraLineageRejected
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "ticket"}
+            exp_annotations:
+              summary: 'The receiver of lineage has rejected runs'
+              description: "The leader's log names their statements and batches."
   - name: LibraStreamStalled
     interval: 15s
     input_series:

@@ -13,7 +13,7 @@ use libra_proto::registry::PoolRecord;
 use libra_proto::types::{Address, DEFAULT_GROUP};
 
 pub use self::node::{Cluster, Http, Node};
-pub use self::observability::{Audit, AuditedSql, Log, LogFormat, Telemetry};
+pub use self::observability::{Audit, AuditedSql, Lineage, Log, LogFormat, Telemetry};
 pub(super) use self::security::RIGHTS_MODES;
 pub use self::security::{Authentication, Jwt, Ldap, Login, Secret, Security, Tls};
 pub use self::spark::{REDACTION_KEY, Spark};
@@ -53,6 +53,8 @@ pub struct Config {
     pub tls: Tls,
     #[key(section)]
     pub audit: Audit,
+    #[key(section)]
+    pub lineage: Lineage,
     #[key(section)]
     pub log: Log,
     #[key(section)]
@@ -182,6 +184,7 @@ impl Config {
             security: Security::default(),
             tls: Tls::default(),
             audit: Audit::default(),
+            lineage: Lineage::default(),
             log: Log::default(),
             telemetry: Telemetry::default(),
             spark: Spark::default(),

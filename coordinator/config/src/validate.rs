@@ -30,6 +30,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         ldap_url(config),
         proxies(config),
         login(config),
+        lineage(config),
         tls(config),
         missing_file(
             "spark.config.spark.scheduler.allocation.file",
@@ -372,6 +373,14 @@ fn login(config: &Config) -> Option<Contradiction> {
         ],
         "a login needs an issuer, and makes a token; allowed: with `jwt.issuer`, and `token` in \
          libra.security.authentication",
+    )
+}
+
+fn lineage(config: &Config) -> Option<Contradiction> {
+    (config.lineage.api_key.is_some() && config.lineage.url.is_none()).then_some(())?;
+    contradiction(
+        &["libra.lineage.api-key", "libra.lineage.url"],
+        "no lineage is sent without a URL; allowed: a URL, or no key",
     )
 }
 

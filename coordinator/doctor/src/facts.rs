@@ -1,8 +1,8 @@
 //! The facts about a cluster that the checks of `libra admin doctor` use.
 
 use libra_proto::admin::{
-    ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, Node, NodeReply, NodeState,
-    Promise, ServerGroup, ShortcutBlocker, TableLock,
+    ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, LineageStatus, Node, NodeReply,
+    NodeState, Promise, ServerGroup, ShortcutBlocker, TableLock,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -16,6 +16,8 @@ pub struct Facts {
     pub locks: Vec<TableLock>,
     pub shortcut_blockers: Vec<ShortcutBlocker>,
     pub server_groups: Vec<ServerGroup>,
+    /// `None` if lineage is off.
+    pub lineage: Option<LineageStatus>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -135,6 +137,7 @@ impl Facts {
             locks: gathered.locks,
             shortcut_blockers: gathered.shortcut_blockers,
             server_groups: gathered.server_groups,
+            lineage: gathered.lineage,
         }
     }
 

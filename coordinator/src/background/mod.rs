@@ -6,6 +6,7 @@
 //! - `session_moves`: continues sessions on other Spark servers when theirs has ended, is drained or is full.
 //! - `scaling`: decides which servers each server group has. `released_uploads`: cleans up after parked sessions.
 //! - `locks`: the locks and versions of tables.
+//! - `lineage`: sends statements and batches to a receiver of OpenLineage events.
 //! - `probes`: health of the Spark servers and of the disk.
 //! - `event_log`: log lines and counters for events. `leader_note`: the log entry of a new leader.
 //! - `first_token`: the first administrator's token. `read_limits`: stops statements that read too much.
@@ -21,6 +22,7 @@ mod event_log;
 mod fencing;
 pub(crate) mod first_token;
 pub(crate) mod leader_note;
+pub(crate) mod lineage;
 pub(crate) mod locks;
 mod probes;
 pub(crate) mod read_limits;

@@ -8,6 +8,7 @@
 
 mod cluster;
 mod installation;
+mod lineage;
 mod pools;
 mod raft;
 mod scrape;
@@ -64,6 +65,7 @@ impl Collector for Sources {
         cluster::collect(&mut scrape, &self.service);
         cluster::collect_lease(&mut scrape, self.lease.get());
         pools::collect(&mut scrape, &self.service);
+        lineage::collect(&mut scrape, &self.service);
         server_groups::collect(&mut scrape, &self.service);
         streams::collect(&mut scrape, &self.service, &mut self.stream_labels.lock());
         installation::collect(&mut scrape, &self.service.options().config.node.data_dir);

@@ -70,7 +70,8 @@ impl Parts {
             environment.to_spark,
         );
         let leases = NodeLeases::new(raft.clone());
-        let identity = NodeIdentity::new(environment.addresses.clone(), store_uuid);
+        let mut identity = NodeIdentity::new(environment.addresses.clone(), store_uuid);
+        identity.sends_lineage = config.lineage.url.is_some();
         let conf = DefaultConf::new(config.spark.conf.clone());
         let process = ProcessInfo {
             identity: identity.clone(),

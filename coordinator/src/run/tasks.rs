@@ -9,8 +9,8 @@ use libra_storage::history;
 use super::parts::Parts;
 use crate::background::{
     BackgroundTasks, EventLog, batches, cleaner, cut_off, first_token, keep_shared_session,
-    leader_note, locks, read_limits, released_uploads, repair, rights, scaling, session_moves,
-    session_state, usage, write_recovery,
+    leader_note, lineage, locks, read_limits, released_uploads, repair, rights, scaling,
+    session_moves, session_state, usage, write_recovery,
 };
 
 pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> BackgroundTasks {
@@ -77,6 +77,10 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     tasks.spawn(
         "history-exchange",
         history::exchange(settings, now_ms, raft(), history(), parts.peers.clone()),
+    );
+    tasks.spawn(
+        "lineage",
+        lineage::run(registry(), service(), history(), parts.peers.clone()),
     );
 
     // Batches.

@@ -179,6 +179,10 @@ impl Peer for PeerService {
         request: Request<ReadHistoryRequest>,
     ) -> Result<Response<Self::ReadHistoryStream>, Status> {
         let request = self.accept(request, |it| &it.call)?;
+        if let first @ 1.. = request.first_lineage_number {
+            let entries = self.history.lineage_entries(first).await;
+            return Ok(self.until_closing(stream::iter(entries.map_err(unavailable)?).map(Ok)));
+        }
         let missing = self.history.missing(request).await.map_err(unavailable)?;
         let batches = stream::try_unfold(missing, |mut missing| async {
             let batch = missing.next().await.map_err(unavailable)?;

@@ -13,6 +13,7 @@ mod ids;
 mod job_properties;
 mod levels;
 mod limits;
+mod lineage;
 mod locks;
 mod pool_terms;
 mod reserves;
@@ -42,6 +43,7 @@ pub use ids::{
 pub use job_properties::{cannot_set, is_job_property, job_property_set_by};
 pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
+pub use lineage::{LineageRun, PARENT_TAG, ParentRun};
 pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LockAnswer, LockReport, QueuedLock};
 pub use reserves::{fit_reserves, free_for_pool};
 pub use reuse::ReuseRequest;

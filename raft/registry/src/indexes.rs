@@ -15,8 +15,9 @@ use prost::Message;
 use super::batch_index::BatchIndex;
 use super::index_maps::{count, edit, edit_at, put, set};
 use super::records::{
-    LogPosition, PastSubmission, Records, deadline_ms, has_ended, has_intent, holds_slot,
-    is_streaming, lets_start, operation_key, position_of, split_session_key, text_bytes,
+    LogPosition, PastSubmission, Records, Submission, deadline_ms, has_ended, has_intent,
+    holds_slot, is_streaming, lets_start, operation_key, position_of, split_session_key,
+    text_bytes,
 };
 
 /// The statement, batch or session that was created with an Idempotency-Key.
@@ -111,6 +112,8 @@ pub(super) struct Indexes {
     pub(super) ended: BTreeSet<(u64, JobId)>,
     /// Ended statements whose usage is recorded, by the time when the usage was recorded.
     pub(super) with_usage: BTreeSet<(u64, JobId)>,
+    /// Ended statements and batches by their `lineage_number`, if they have one.
+    pub(super) lineage: BTreeSet<(u64, Submission)>,
     /// Sessions that are neither closed nor failed.
     pub(super) live_sessions: BTreeSet<String>,
     /// Number of sessions that are closing.
@@ -347,6 +350,10 @@ impl Indexes {
     /// If `present` is true, adds a batch to the indexes, else removes it from them.
     pub(super) fn mark_batch(&mut self, batch: &BatchRecord, present: bool) {
         self.batches.mark(batch, present);
+        if batch.lineage_number != 0 {
+            let id = Submission::Batch(BatchId(batch.batch));
+            put(&mut self.lineage, (batch.lineage_number, id), present);
+        }
         if !batch.idempotency_key.is_empty() {
             let target = Target::Batch(BatchId(batch.batch));
             let key = &batch.idempotency_key;
@@ -378,6 +385,10 @@ impl Indexes {
             statement.is_shortcut_hit(),
         );
         put(&mut self.ended, (end_ms, job), present);
+        if statement.lineage_number != 0 {
+            let id = Submission::Statement(job);
+            put(&mut self.lineage, (statement.lineage_number, id), present);
+        }
         // Most hits have their usage from the start, so the history need not get them again.
         if statement.usage_at_ms != 0 && !(is_hit && statement.usage_at_ms == end_ms) {
             put(&mut self.with_usage, (statement.usage_at_ms, job), present);

@@ -18,6 +18,7 @@ mod error;
 mod idempotency;
 mod index_maps;
 mod indexes;
+mod lineage;
 mod locks;
 mod lost_state;
 mod placement;

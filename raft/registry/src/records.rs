@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use libra_proto::registry::{
     BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, FolderVersions,
-    GrantRecord, LockOwner, NodeRecord, PastKey as PastKeyRecord, PoolRecord, RequestRecord,
-    Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState, SessionStateRecord,
-    Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord, UserRecord,
+    GrantRecord, LineageProgress, LockOwner, NodeRecord, PastKey as PastKeyRecord, PoolRecord,
+    RequestRecord, Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState,
+    SessionStateRecord, Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord,
+    UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
@@ -79,6 +80,7 @@ pub(super) struct Records {
     /// `None` until the first node has registered.
     pub(super) folder_versions: Option<FolderVersions>,
     pub(super) revisions: Revisions,
+    pub(super) lineage: LineageProgress,
     /// Answered requests, by the log position of their command.
     pub(super) requests: BTreeMap<LogPosition, Arc<RequestRecord>>,
     /// The backup that is being restored, if there is one.

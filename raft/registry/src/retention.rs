@@ -208,6 +208,7 @@ impl Registry {
             })
             .map(|(_, (_, job))| *job)
             .filter(|job| !self.is_in_use(*job))
+            .take_while(move |job| !self.is_kept_for_lineage(*job, now_ms))
     }
 
     /// Whether an ended statement must stay: it has a clean-up, or other statements refer to its result.

@@ -19,6 +19,7 @@ use libra_proto::types::{
 use uuid::Uuid;
 
 use super::error::reject;
+use super::lineage;
 use super::lost_state;
 use super::placement::{Load, place};
 use super::records::{MAX_RESETS, Records, has_ended};
@@ -110,6 +111,7 @@ pub(super) fn revive(
         files: BTreeMap::new(),
         contents: BTreeMap::new(),
         past_keys: backup.past_keys,
+        lineage: lineage::restored(backup.lineage, JOBS_SKIPPED, plan.now),
         cleanups,
         staged: None,
         ..present.clone()

@@ -192,6 +192,7 @@ fn header(records: &Records) -> SnapshotHeader {
         last_batch: records.last_batch,
         last_server: records.last_server,
         revisions: Some(records.revisions.clone()),
+        lineage: Some(records.lineage.clone()),
     }
 }
 
@@ -213,6 +214,7 @@ fn records_of(header: &SnapshotHeader, known_level: u32) -> Result<Records, Rest
         chosen_settings: header.chosen_settings.clone(),
         last_batch: header.last_batch,
         last_server: header.last_server,
+        lineage: header.lineage.clone().unwrap_or_default(),
         revisions: header
             .revisions
             .clone()

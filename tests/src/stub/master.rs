@@ -1,7 +1,7 @@
 //! A stub of a Standalone cluster for batches: a submission server whose drivers run no program.
 //!
 //! The arguments of a batch say what its program does, in this order: a text = a line of output, `sleep=SECONDS` = a
-//! pause, `exit=CODE` = the end. Without `exit`, the exit code is 0.
+//! pause, `writes=TABLE` = a write, `exit=CODE` = the end. Without `exit`, the exit code is 0.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -127,6 +127,7 @@ struct Driver {
     secret: String,
     id: String,
     log: Vec<u8>,
+    writes: Vec<String>,
 }
 
 async fn drive(order: &Value) -> Result<()> {
@@ -141,6 +142,7 @@ async fn drive(order: &Value) -> Result<()> {
         secret: text(&format!("/environmentVariables/{SECRET}"))?.to_owned(),
         id: Uuid::new_v4().to_string(),
         log: Vec::new(),
+        writes: Vec::new(),
     };
     let admitted = driver.report(DriverPhase::Starting, None).await?;
     let Some(submit) = admitted.submit else {
@@ -157,6 +159,7 @@ async fn drive(order: &Value) -> Result<()> {
     for argument in arguments {
         match argument.split_once('=') {
             Some(("exit", code)) => exit_code = code.parse()?,
+            Some(("writes", table)) => driver.writes.push(table.to_owned()),
             Some(("sleep", seconds)) => {
                 let until = Instant::now() + Duration::from_secs_f64(seconds.parse()?);
                 while Instant::now() < until && exit_code == 0 {
@@ -201,7 +204,7 @@ impl Driver {
             streams: Vec::new(),
             usage: None,
             reads: Vec::new(),
-            writes: Vec::new(),
+            writes: self.writes.clone(),
         };
         let request = self
             .http

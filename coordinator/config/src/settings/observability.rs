@@ -1,10 +1,12 @@
-//! The sections for the audit log, the log and traces.
+//! The sections for the audit log, lineage, the log and traces.
 
 use std::path::PathBuf;
 
 use libra_config_derive::Section;
+use libra_proto::secrets;
 
-use crate::parse::{Allowed, collector, path, ratio, some, word};
+use super::security::Secret;
+use crate::parse::{Allowed, collector, path, ratio, some, text, word};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.audit")]
@@ -27,11 +29,60 @@ pub enum AuditedSql {
     None,
 }
 
+impl AuditedSql {
+    /// What the audit log and lineage show of a statement's text.
+    pub fn of(self, code: &str) -> Option<String> {
+        match self {
+            Self::Redacted => Some(secrets::without_values(code)),
+            Self::Full => Some(secrets::redact(code).into_owned()),
+            Self::None => None,
+        }
+    }
+}
+
 const AUDITED_SQL: [(&str, AuditedSql); 3] = [
     ("redacted", AuditedSql::Redacted),
     ("full", AuditedSql::Full),
     ("none", AuditedSql::None),
 ];
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.lineage")]
+pub struct Lineage {
+    /// Receiver of OpenLineage events, such as `http://marquez:5000`; unset = no lineage.
+    ///
+    /// The whole URL of the endpoint.
+    #[key(one = some(lineage_endpoint))]
+    pub url: Option<String>,
+    /// Namespace of the jobs in these events.
+    #[key(default = "libra", one = text)]
+    pub namespace: String,
+    /// Bearer token for the receiver, better as LIBRA_LINEAGE_API_KEY.
+    #[key(one = some(api_key))]
+    pub api_key: Option<Secret>,
+}
+
+/// Checks the URL of a receiver. Without a path, it gets the default path of OpenLineage's clients.
+fn lineage_endpoint(url: &str) -> Result<String, Allowed> {
+    let uri = url.parse::<http::Uri>().ok().filter(|uri| {
+        let has_host = uri.host().is_some_and(|it| !it.is_empty());
+        has_host && matches!(uri.scheme_str(), Some("http" | "https"))
+    });
+    // The URL is shown in the log, so it must have no place for a secret.
+    match uri.filter(|_| !url.contains(['@', '?', '#'])) {
+        Some(uri) if uri.path() == "/" => {
+            Ok(format!("{}/api/v1/lineage", url.trim_end_matches('/')))
+        }
+        Some(_) => Ok(url.to_owned()),
+        None => Err("`http://host:port` or `https://host:port`, with or without a path, but without a user or a query".to_owned()),
+    }
+}
+
+fn api_key(key: &str) -> Result<Secret, Allowed> {
+    let fits_header = !key.is_empty() && key.bytes().all(|it| it.is_ascii_graphic());
+    let key = fits_header.then(|| Secret::new(key));
+    key.ok_or_else(|| "ASCII characters without spaces".to_owned())
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.log")]

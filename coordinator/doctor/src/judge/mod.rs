@@ -7,6 +7,7 @@
 mod cluster;
 mod components;
 mod default_session;
+mod lineage;
 mod members;
 mod nodes;
 mod server_groups;
@@ -59,6 +60,8 @@ pub enum Check {
     Settings,
     /// No limit is nearly reached, and none can be avoided by naming another pool.
     Limits,
+    /// Lineage is off, or its receiver takes all runs.
+    Lineage,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -124,6 +127,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     settings::judge(facts, &mut findings);
     default_session::judge(facts, &mut findings);
     members::judge(facts, &mut findings);
+    lineage::judge(facts, &mut findings);
     let Findings(mut findings) = findings;
     findings.sort_by_key(|found| (std::cmp::Reverse(found.severity), found.check, found.node));
     findings

@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::clock::now_ms;
-use libra_config::AuditedSql;
 use libra_proto::events::Event;
 use libra_proto::events::event::Kind;
 use libra_proto::json::rfc3339;
@@ -168,7 +167,7 @@ impl Core {
             ("sessionId", json!(record.session_id)),
             ("pool", json!(record.pool)),
             ("source", json!(record.source().label())),
-            ("sql", json!(self.audited_sql(&record.code))),
+            ("sql", json!(self.options.config.audit.sql.of(&record.code))),
             ("outcome", json!(record.state().label())),
             ("errorClass", json!(error)),
             ("refusal", json!(refusal)),
@@ -188,14 +187,6 @@ impl Core {
         ];
         let (user, proxy) = (&record.user, &record.proxy);
         Some(line("statement", user, proxy, &record.client, more))
-    }
-
-    fn audited_sql(&self, code: &str) -> Option<String> {
-        match self.options.config.audit.sql {
-            AuditedSql::Redacted => Some(secrets::without_values(code)),
-            AuditedSql::Full => Some(secrets::redact(code).into_owned()),
-            AuditedSql::None => None,
-        }
     }
 
     /// Writes a line to the audit log, with the current time.

@@ -126,6 +126,7 @@ impl ClusterService {
             facts.cluster = Some(self.cluster());
             facts.locks.clear();
             facts.shortcut_blockers.clear();
+            facts.lineage = None;
             facts.server_groups.clear();
         }
         Ok(facts)
@@ -144,6 +145,7 @@ impl ClusterService {
         facts.locks = self.servers.locks(&this_node).await.unwrap_or_default();
         let at_ms = self.core.now_ms();
         facts.shortcut_blockers = self.core.view(|it| it.shortcut_blockers(at_ms));
+        facts.lineage = self.core.view(|it| it.lineage_status(at_ms));
         facts.server_groups = self
             .servers
             .server_groups(&this_node)

@@ -13,6 +13,8 @@ use uuid::Uuid;
 pub struct NodeIdentity {
     addresses: BTreeMap<Port, String>,
     pub store_uuid: String,
+    /// Whether the node has a receiver for lineage.
+    pub sends_lineage: bool,
     boot: Arc<watch::Sender<Boot>>,
     leaving: CancellationToken,
 }
@@ -41,6 +43,7 @@ impl NodeIdentity {
         Self {
             addresses,
             store_uuid,
+            sends_lineage: false,
             boot: Arc::new(watch::Sender::new(Boot::new())),
             leaving: CancellationToken::new(),
         }

@@ -11,7 +11,8 @@ use super::sums::{Additions, Work};
 pub(super) const TABLES: &str = "
     CREATE TABLE batches (
         batch INTEGER PRIMARY KEY, user TEXT NOT NULL, pool TEXT NOT NULL, state INTEGER NOT NULL,
-        ended_ms INTEGER NOT NULL, record BLOB NOT NULL);";
+        ended_ms INTEGER NOT NULL, lineage INTEGER NOT NULL, record BLOB NOT NULL);
+    CREATE INDEX batches_by_lineage ON batches (lineage) WHERE lineage > 0;";
 
 /// Removes the batches that ended before `before_ms`, except those that ended at `kept_from_ms` or later.
 pub(super) fn trim(
@@ -33,13 +34,14 @@ pub(super) fn insert(
     additions: &mut Additions,
 ) -> rusqlite::Result<()> {
     let mut add = transaction
-        .prepare_cached("INSERT OR IGNORE INTO batches VALUES (?1, ?2, ?3, ?4, ?5, ?6)")?;
+        .prepare_cached("INSERT OR IGNORE INTO batches VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")?;
     let added = add.execute(params![
         batch.batch,
         batch.user,
         batch.pool,
         batch.state,
         batch.completed_at_ms,
+        batch.lineage_number,
         without_secrets(batch).encode_to_vec(),
     ])?;
     if added == 0 {

@@ -22,6 +22,7 @@ use prost::Message;
 use thiserror::Error;
 use tokio::time::sleep;
 
+use super::lineage;
 use super::store::{History, HistoryError, decode};
 use super::sums;
 use crate::peer::{PeerError, Peers, next_within};
@@ -68,8 +69,15 @@ pub async fn exchange(
             ended_ms.min().unwrap_or(now_ms)
         });
         let hits_kept_from_ms = raft.view(|it| it.first_ended_hit()).unwrap_or(now_ms);
+        let unsent_after = raft.view(|it| lineage::kept_after(it.lineage(), kept.statements));
         if let Err(error) = history
-            .trim(since_ms, kept.statements, kept_from_ms, hits_kept_from_ms)
+            .trim(
+                since_ms,
+                kept.statements,
+                kept_from_ms,
+                hits_kept_from_ms,
+                unsent_after,
+            )
             .await
         {
             tracing::warn!(%error, "old statements are not removed from the history");

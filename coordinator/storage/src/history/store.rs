@@ -26,14 +26,16 @@ use crate::{Disk, Threads};
 const MAX_CONCURRENT_READS: usize = 4;
 /// How long an operation waits while another connection has locked the database.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
-const VERSION: i64 = 4;
+const VERSION: i64 = 5;
 
 /// SQL that creates the tables. The rows of `statements` are small, so reading a million of them takes only about 50
 /// ms. `trigrams` is a view of the text index, and stores nothing.
 const TABLES: &str = "
     CREATE TABLE statements (
         job INTEGER PRIMARY KEY, session TEXT NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, state INTEGER NOT NULL,
-        submitted_ms INTEGER NOT NULL, ended_ms INTEGER NOT NULL, ran_ms INTEGER NOT NULL, is_hit INTEGER NOT NULL);
+        submitted_ms INTEGER NOT NULL, ended_ms INTEGER NOT NULL, ran_ms INTEGER NOT NULL, is_hit INTEGER NOT NULL,
+        lineage INTEGER NOT NULL);
+    CREATE INDEX statements_by_lineage ON statements (lineage) WHERE lineage > 0;
     CREATE TABLE records (job INTEGER PRIMARY KEY, record BLOB NOT NULL);
     CREATE VIRTUAL TABLE texts USING fts5 (
         text, content='', contentless_delete=1, tokenize='trigram', detail='none');
@@ -165,6 +167,7 @@ impl History {
 
     /// Removes statements that ended before `before_ms`, and the oldest statements if there are more than `max`. Keeps
     /// all that ended at `kept_from_ms` or later. Hits of shortcuts are counted apart, and kept from `hits_kept_from_ms`.
+    /// Statements with a lineage number above `lineage_kept_after` stay although there are more than `max`.
     ///
     /// # Errors
     /// When the history's file cannot be written.
@@ -174,10 +177,19 @@ impl History {
         max: u32,
         kept_from_ms: u64,
         hits_kept_from_ms: u64,
+        lineage_kept_after: u64,
     ) -> Result<(), HistoryError> {
         self.change(move |transaction| {
-            trim_statements(transaction, false, max, before_ms, kept_from_ms)?;
-            trim_statements(transaction, true, max, before_ms, hits_kept_from_ms)?;
+            for (is_hit, from_ms) in [(false, kept_from_ms), (true, hits_kept_from_ms)] {
+                trim_statements(
+                    transaction,
+                    is_hit,
+                    max,
+                    before_ms,
+                    from_ms,
+                    lineage_kept_after,
+                )?;
+            }
             load::trim(transaction)?;
             batch_table::trim(transaction, before_ms, kept_from_ms)?;
             Ok(sums::trim(transaction)?)
@@ -231,12 +243,14 @@ fn trim_statements(
     max: u32,
     before_ms: u64,
     kept_from_ms: u64,
+    lineage_kept_after: u64,
 ) -> Result<(), HistoryError> {
     let beyond = "SELECT job FROM statements WHERE is_hit = ?2 ORDER BY job DESC LIMIT 1 OFFSET ?1";
     let beyond = transaction.query_row(beyond, params![max, is_hit], |row| row.get::<_, u64>(0));
     let beyond = beyond.optional()?.map_or(-1, u64::cast_signed);
-    let old = "SELECT job FROM statements WHERE (job <= ?1 OR ended_ms < ?2) AND ended_ms < ?3 AND is_hit = ?4";
-    let bounds = params![beyond, before_ms, kept_from_ms, is_hit];
+    let old = "SELECT job FROM statements
+        WHERE (job <= ?1 AND lineage <= ?5 OR ended_ms < ?2) AND ended_ms < ?3 AND is_hit = ?4";
+    let bounds = params![beyond, before_ms, kept_from_ms, is_hit, lineage_kept_after];
     if !transaction.prepare(old)?.exists(bounds)? {
         return Ok(());
     }
@@ -356,7 +370,7 @@ fn insert(
         started => statement.completed_at_ms.saturating_sub(started),
     };
     let mut add = transaction.prepare_cached(
-        "INSERT OR IGNORE INTO statements VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
+        "INSERT OR IGNORE INTO statements VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
     )?;
     let added = add.execute(params![
         statement.job,
@@ -368,6 +382,7 @@ fn insert(
         statement.completed_at_ms,
         ran_ms,
         statement.is_shortcut_hit(),
+        statement.lineage_number,
     ])?;
     if added == 0 {
         add_usage(transaction, statement, additions, index)?;
@@ -419,9 +434,15 @@ fn add_usage(
         reads: statement.reads.clone(),
         writes: statement.writes.clone(),
         streams: statement.streams.clone(),
+        lineage_number: statement.lineage_number,
         ..record
     };
     update_record(transaction, &record)?;
+    if record.lineage_number != 0 {
+        let update = "UPDATE statements SET lineage = ?2 WHERE job = ?1";
+        let mut update = transaction.prepare_cached(update)?;
+        update.execute([record.job, record.lineage_number])?;
+    }
     additions.count(transaction, Work::Statement(record.job), &record, 0)?;
     index.add_names(&record)?;
     Ok(())

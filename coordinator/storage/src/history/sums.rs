@@ -15,6 +15,7 @@ use std::sync::LazyLock;
 
 use libra_proto::peer::CountedDay;
 use libra_proto::registry::{RunningTotal, StatementRecord, Usage, UsageDay, UsageSum};
+use libra_proto::types::PARENT_TAG;
 use prost::Message as _;
 use rusqlite::types::FromSqlError;
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
@@ -248,7 +249,9 @@ impl Additions {
     fn add(&mut self, day: u64, statement: &StatementRecord, statements: u64, more: Usage) {
         let sums = self.days.entry(day).or_default();
         let tags: BTreeSet<&String> = statement.tags.iter().collect();
-        let tags = tags.into_iter().map(|tag| ("", tag.as_str()));
+        // Each parent run has a tag of its own. These would soon use up the user's `MAX_TAGS`.
+        let tags = tags.into_iter().filter(|it| !it.starts_with(PARENT_TAG));
+        let tags = tags.map(|tag| ("", tag.as_str()));
         for (pool, tag) in std::iter::once((statement.pool.as_str(), "")).chain(tags) {
             let name = [&statement.user, pool, tag].map(str::to_owned);
             let (count, usage) = sums.entry(name).or_default();

@@ -190,14 +190,14 @@ async fn what_is_written_twice_is_there_once_and_what_is_old_goes() {
     assert_eq!(kept.history.write(again).await.unwrap(), 0);
     assert!(kept.jobs(|f| f.user = Some("eve".into())).await.is_empty());
     kept.history
-        .trim(4 * HOUR, 100, u64::MAX >> 1, 0)
+        .trim(4 * HOUR, 100, u64::MAX >> 1, 0, 0)
         .await
         .unwrap();
     assert_eq!(
         kept.jobs(|f| f.text = "select".into()).await,
         [9, 8, 7, 6, 5, 4]
     );
-    kept.history.trim(0, 2, u64::MAX >> 1, 0).await.unwrap();
+    kept.history.trim(0, 2, u64::MAX >> 1, 0, 0).await.unwrap();
     assert_eq!(kept.jobs(|f| f.text = "select".into()).await, [9, 8]);
     assert!(kept.history.find(JobId(7)).await.unwrap().is_none());
 }
@@ -287,7 +287,7 @@ async fn batches_are_found_without_their_secrets_and_sent_to_other_nodes() {
     assert_eq!(known, [1, 2, 3].map(BatchId));
     whole
         .history
-        .trim(2 * HOUR, 9, u64::MAX >> 1, 0)
+        .trim(2 * HOUR, 9, u64::MAX >> 1, 0, 0)
         .await
         .unwrap();
     assert_eq!(whole.history.find_batch(BatchId(1)).await.unwrap(), None);
@@ -379,7 +379,7 @@ async fn each_statement_counts_once_for_its_user_its_pool_and_each_tag() {
 async fn a_new_disk_gets_the_sums_of_statements_that_are_gone() {
     let all = (1..=6).map(|day| consumed(day, day, day, &["a"]));
     let old = TestHistory::with(all).await;
-    old.history.trim(0, 2, u64::MAX >> 1, 0).await.unwrap();
+    old.history.trim(0, 2, u64::MAX >> 1, 0, 0).await.unwrap();
     let second_of_day = consumed(7, 4, 40, &[]);
     let new = TestHistory::with([second_of_day.clone()]).await;
     old.write([second_of_day]).await;
@@ -413,7 +413,10 @@ async fn a_user_cannot_fill_the_disk_with_tags() {
 #[tokio::test]
 async fn sums_are_kept_for_13_months() {
     let kept = TestHistory::with([1, 2, 399].map(|day| consumed(day, day, 1, &[]))).await;
-    kept.history.trim(0, 100, u64::MAX >> 1, 0).await.unwrap();
+    kept.history
+        .trim(0, 100, u64::MAX >> 1, 0, 0)
+        .await
+        .unwrap();
     let all = kept.usage(UsageBy::User, 0..1_000).await;
     assert_eq!(all, [("ann".to_owned(), 2, 2)]);
 }
@@ -494,7 +497,7 @@ async fn tags_and_tables_are_found_from_their_arrival_to_their_removal() {
         ["bob 1 job-4", "ann 2 job-3", "eve 1 job-1"]
     );
     kept.history
-        .trim(3 * HOUR, 100, 100 * HOUR, 0)
+        .trim(3 * HOUR, 100, 100 * HOUR, 0, 0)
         .await
         .unwrap();
     assert_eq!(
@@ -624,7 +627,7 @@ async fn hits_of_shortcuts_displace_only_hits_and_do_not_come_back_from_other_no
         TestHistory::with(all).await,
     );
     kept.history
-        .trim(0, 2, 100 * HOUR, 100 * HOUR)
+        .trim(0, 2, 100 * HOUR, 100 * HOUR, 0)
         .await
         .unwrap();
     assert_eq!(kept.jobs(|_| {}).await, [9, 8, 2, 1]);
@@ -637,4 +640,45 @@ async fn hits_of_shortcuts_displace_only_hits_and_do_not_come_back_from_other_no
     let request = kept.history.summarize(request).await.unwrap();
     let mut missing = other.history.missing(request).await.unwrap();
     assert_eq!(missing.next().await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn unsent_lineage_outlives_the_quota_of_hits_up_to_a_limit() {
+    let hit = |job| {
+        let mut record = statement(job, "ann", "TABLE t");
+        record.reuse.get_or_insert_default().shortcut_job = 99;
+        record
+    };
+    let kept = TestHistory::with((1..=9).map(hit)).await;
+    let with_tables = |job| StatementRecord {
+        usage_at_ms: 1,
+        lineage_number: job,
+        ..hit(job)
+    };
+    kept.write((1..=9).map(with_tables)).await;
+    let batch = BatchRecord {
+        batch: 1,
+        lineage_number: 10,
+        ..BatchRecord::default()
+    };
+    kept.history
+        .write_batches(vec![Arc::new(batch)])
+        .await
+        .unwrap();
+    // The history has room for 2 hits, and for 6 unsent runs.
+    for (position, oldest) in [(0, 5), (5, 6), (10, 8)] {
+        let progress = libra_proto::registry::LineageProgress {
+            last_number: 10,
+            position,
+            ..Default::default()
+        };
+        let unsent_after = super::lineage::kept_after(&progress, 2);
+        let trimming = kept
+            .history
+            .trim(0, 2, 100 * HOUR, 100 * HOUR, unsent_after);
+        trimming.await.unwrap();
+        let runs = kept.history.lineage_runs(1).await.unwrap();
+        let numbers: Vec<_> = runs.iter().map(|it| it.number()).collect();
+        assert_eq!(numbers, Vec::from_iter(oldest..=10));
+    }
 }

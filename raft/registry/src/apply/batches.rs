@@ -231,6 +231,7 @@ impl Step<'_> {
                 launch.waits_for.clear();
             }
         });
+        self.number_batch(id);
         self.batch_changed(id);
         let Ok(batch) = self.batch(id) else { return };
         let error = batch.error.as_ref();

@@ -159,6 +159,8 @@ impl Step<'_> {
             .amend_session(&id, |session| session.last_activity_ms = now);
         self.statement_changed(job, &id);
         self.session_changed(&id);
+        // A streaming query has its tables already. Its server may be lost, and then no usage follows.
+        self.number_statement(job);
         if is_writer {
             self.end_writer(job, was_sent);
         }

@@ -14,6 +14,7 @@ mod fixed_servers;
 mod grants;
 mod levels;
 mod limits;
+mod lineage;
 mod locks;
 mod moves;
 mod nodes;
@@ -253,6 +254,7 @@ impl Step<'_> {
             Kind::SyncLocks(command) => self.sync_locks(command),
             Kind::ReportReuse(command) => self.report_reuse(command),
             Kind::NoteWriter(command) => self.note_writer(command),
+            Kind::NoteLineage(command) => Ok(self.note_lineage(command)),
             Kind::MoveCursor(command) => self.move_cursor(command),
             Kind::FreeLocks(command) => self.free_locks(command),
             Kind::RecordDeath(command) => self.record_death(command),

@@ -30,6 +30,9 @@ impl Step<'_> {
                 (1, source.usage.unwrap_or_default().core_ms);
             statement.reads.clone_from(&source.reads);
             statement.usage_at_ms = self.now;
+            if !statement.reads.is_empty() {
+                statement.lineage_number = self.next_lineage_number();
+            }
         }
         if let Some(state) = hit
             .confirmed

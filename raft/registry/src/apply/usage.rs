@@ -50,6 +50,7 @@ impl Step<'_> {
                 }
             });
             self.statement_changed(job, &id);
+            self.number_statement(job);
             changed = true;
         }
         Ok(done(changed))

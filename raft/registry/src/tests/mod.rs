@@ -14,6 +14,7 @@ mod grants;
 mod handover;
 mod levels;
 mod limits;
+mod lineage;
 mod locks;
 mod moves;
 mod nodes;

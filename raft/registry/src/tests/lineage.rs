@@ -1,0 +1,90 @@
+//! The numbers of the runs for OpenLineage, and the position of their sender.
+
+use libra_proto::registry::command::Kind;
+use libra_proto::registry::*;
+use libra_proto::types::{JobId, LineageRun};
+
+use super::bench::*;
+
+pub(super) fn reads(job: u64, tables: &[&str]) -> Kind {
+    let statements = vec![StatementUsage {
+        job,
+        reads: tables.iter().map(ToString::to_string).collect(),
+        ..StatementUsage::default()
+    }];
+    Kind::RecordUsage(RecordUsage { statements })
+}
+
+pub(super) fn switch(bench: &mut Bench, sends_lineage: bool) {
+    let known = bench.registry.nodes().next().cloned();
+    let node = Some(NodeRecord {
+        sends_lineage,
+        ..known.unwrap_or_else(|| super::nodes_bench::node(1, "boot"))
+    });
+    bench.done(Kind::RegisterNode(RegisterNode { node }));
+}
+
+fn with_ended(count: u64) -> Bench {
+    let mut bench = Bench::with_open_session(8);
+    bench.run_many(count as _);
+    for job in 1..=count {
+        bench.done(ends(job, StatementState::Cancelled));
+    }
+    bench
+}
+
+#[test]
+fn runs_get_numbers_without_gaps_in_the_order_in_which_their_tables_are_known() {
+    let mut bench = with_ended(4);
+    bench.done(reads(4, &["before it was on"]));
+    switch(&mut bench, true);
+    for (job, tables) in [(3, &["t"][..]), (2, &[]), (1, &["t"]), (3, &["again"])] {
+        bench.done(reads(job, tables));
+    }
+    let numbers = [1, 2, 3, 4].map(|job| bench.statement(job).lineage_number);
+    assert_eq!(numbers, [2, 0, 1, 0]);
+    let runs = bench.registry.lineage_runs(2, 10);
+    assert!(matches!(&runs[..], [LineageRun::Statement(it)] if it.job == 1));
+}
+
+#[test]
+fn a_repeated_or_outdated_note_counts_nothing() {
+    let mut bench = with_ended(2);
+    switch(&mut bench, true);
+    bench.done(reads(1, &["t"]));
+    bench.done(reads(2, &["t"]));
+    let note = |from, position| {
+        Kind::NoteLineage(NoteLineage {
+            from,
+            position,
+            rejected: 1,
+            ..NoteLineage::default()
+        })
+    };
+    assert!(bench.changed(note(0, 1)));
+    for (from, position) in [(0, 1), (0, 2), (1, 0), (1, 3)] {
+        assert!(!bench.changed(note(from, position)));
+    }
+    let status = |now_ms| bench.registry.lineage_status(now_ms).unwrap();
+    let now = status(bench.now);
+    assert_eq!(
+        (now.unsent, now.rejected, now.has_recent_loss),
+        (1, 1, true)
+    );
+    assert!(!status(bench.now + 90_000_000).has_recent_loss);
+}
+
+#[test]
+fn a_statement_stays_until_the_histories_have_its_tables() {
+    let mut bench = with_ended(2);
+    let settings = bench.registry.records.settings.get_or_insert_default();
+    settings.retention_statements = 1;
+    let retirable = |bench: &Bench, later_ms| bench.registry.retirable(bench.now + later_ms, 9).0;
+    assert_eq!(retirable(&bench, 0), [JobId(1)]);
+    switch(&mut bench, true);
+    assert_eq!(retirable(&bench, 30_000), []);
+    assert_eq!(retirable(&bench, 60_000), [JobId(1)], "it has no tables");
+    bench.done(reads(1, &["t"]));
+    assert_eq!(retirable(&bench, 0), []);
+    assert_eq!(retirable(&bench, 4_000), [JobId(1)]);
+}
