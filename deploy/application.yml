@@ -202,6 +202,17 @@ libra:
   rights: "off"
   # A token of an administrator, accepted until the cluster has made one itself.
   # bootstrap-token:
+  ranger:
+    # Ranger Admin, such as `https://ranger:6182`; its policies then decide about tables; unset = no Ranger.
+    # url:
+    # Name of the Hive service in Ranger; needed with `url`.
+    # service:
+    # The account that downloads the policies; unset = no login.
+    # user:
+    # Password of that account, better as LIBRA_RANGER_PASSWORD.
+    # password:
+    # Time between two questions to Ranger for changes.
+    poll-seconds: 30
   tls:
     # Certificate of this node (PEM file); unset = no TLS.
     # certificate:

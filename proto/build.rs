@@ -274,6 +274,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".spark.connect.DataType")
         .bytes(".spark.connect.LocalRelation.data")
         .bytes(".libra.registry.v1.ResultManifest.inline")
+        .bytes(".libra.registry.v1.RangerDocument.compressed")
         .bytes(".libra.raft.v1.SnapshotPart.data")
         .bytes(".libra.peer.v1")
         .bytes(".libra.admin.v1")
@@ -299,6 +300,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".libra.registry.v1.StatementRecord.shortcut")
         .boxed(".libra.registry.v1.Submit.reuse")
         .boxed(".libra.registry.v1.Finish.reuse")
+        .boxed(".libra.registry.v1.NoteRangerPoll.copy")
         .message_attribute(".libra.registry.v1.ServerGroupSettings", "#[derive(Eq)]")
         // The plug-in sends these messages as JSON.
         .message_attribute(".libra.registry.v1.StreamProgress", FROM_PLUGIN)

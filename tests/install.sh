@@ -140,11 +140,13 @@ need_hadoop() {
   done
 }
 
-# Object stores, Delta Lake and Iceberg.
+# Object stores, Delta Lake and Iceberg, and Ranger's engine.
 need_lake() {
   local variables
   variables="$(tests/lake.sh)"
   eval "$variables"
+  LIBRA_TEST_RANGER="$(tests/ranger.sh)"
+  export LIBRA_TEST_RANGER
 }
 
 need_spark_4_1() {

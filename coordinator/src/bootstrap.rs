@@ -43,6 +43,7 @@ pub(crate) async fn register_node(
         flight: identity.address(Port::Flight).to_owned(),
         store_uuid: identity.store_uuid.clone(),
         sends_lineage: identity.sends_lineage,
+        ranger: identity.ranger.clone(),
         crash_secret_hash: Sha256::digest(boot.secret.reveal()).to_vec(),
         boot_id: boot.id,
         feature_level: libra_raft::registry::FEATURE_LEVEL,

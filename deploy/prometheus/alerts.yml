@@ -245,6 +245,22 @@ groups:
         annotations:
           summary: "{{ $value }} slot(s) are held by operations that Spark could not be told to stop"
 
+  - name: libra-ranger
+    rules:
+      - alert: LibraRangerCopyMissing
+        expr: max by (job) (libra_ranger_copy_missing) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: Libra has no copy of Ranger's policies, so it allows nothing on tables
+          description: "`libra admin doctor` shows the last error."
+      - alert: LibraRangerCopyOld
+        expr: min by (job) (libra_ranger_poll_age_seconds) > 900
+        labels: {severity: ticket}
+        annotations:
+          summary: No poll of Ranger has succeeded for 15 minutes
+          description: "The last copy still decides, so changes in Ranger do not count. `libra admin doctor` shows the last error."
+
   - name: libra-lineage
     rules:
       - alert: LibraLineageNotSent

@@ -305,6 +305,32 @@ tests:
             exp_annotations:
               summary: 'A Spark process has stopped answering during a commit'
               description: 'Writes to its tables wait, and queries of plain files there fail. `libra admin doctor` names the process and the cure.'
+  - name: LibraRangerCopyMissing
+    interval: 1m
+    input_series:
+      - {series: 'libra_ranger_copy_missing{job="down",instance="a"}', values: '1x5'}
+      - {series: 'libra_ranger_copy_missing{job="starting",instance="a"}', values: '1 0x4'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: LibraRangerCopyMissing
+        exp_alerts:
+          - exp_labels: {job: "down", severity: "page"}
+            exp_annotations:
+              summary: "Libra has no copy of Ranger's policies, so it allows nothing on tables"
+              description: '`libra admin doctor` shows the last error.'
+  - name: LibraRangerCopyOld
+    interval: 1m
+    input_series:
+      - {series: 'libra_ranger_poll_age_seconds{job="libra",instance="a"}', values: '0+60x20'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: LibraRangerCopyOld, exp_alerts: []}
+      - eval_time: 17m
+        alertname: LibraRangerCopyOld
+        exp_alerts:
+          - exp_labels: {job: "libra", severity: "ticket"}
+            exp_annotations:
+              summary: 'No poll of Ranger has succeeded for 15 minutes'
+              description: 'The last copy still decides, so changes in Ranger do not count. `libra admin doctor` shows the last error.'
   - name: LibraLineageNotSent
     interval: 1m
     input_series:

@@ -11,7 +11,7 @@ use prost::Message;
 use thiserror::Error;
 use xxhash_rust::xxh3::Xxh3;
 
-const MAGIC: &[u8; 8] = b"LIBRABK2";
+const MAGIC: &[u8; 8] = b"LIBRABK3";
 /// The magic bytes without their last one, which is the number of the format.
 const MAGIC_PREFIX: &[u8] = b"LIBRABK";
 const HEAD_BYTES: usize = 8;

@@ -40,6 +40,8 @@ impl Kind {
             Self::GroupChanged(_) => EventKind::GroupChanged,
             Self::UserChanged(_) => EventKind::UserChanged,
             Self::GrantsChanged(_) => EventKind::GrantsChanged,
+            Self::PolicyChanged(_) => EventKind::PolicyChanged,
+            Self::RangerChanged(_) => EventKind::RangerChanged,
         }
     }
 

@@ -302,7 +302,7 @@ def backup(node, fresh):
     """`cluster/backups.rs` compares what is restored."""
     first, *parts, last = node.call("Backup")
     data, done = b"".join(part.data for part in parts), last.done
-    assert first.HasField("info") and done.bytes == len(data) and data.startswith(b"LIBRABK2"), done
+    assert first.HasField("info") and done.bytes == len(data) and data.startswith(b"LIBRABK3"), done
     assert done.sessions == len(node.call("ListSessions").sessions), done
 
     def restore(file, other_cluster=True, dry_run=False):

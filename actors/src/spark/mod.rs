@@ -47,14 +47,14 @@ pub use observer::CallObserver;
 pub use open::{supports_operation_status, until_ui_answers};
 pub use options::ClientOptions;
 pub use plugin_calls::{
-    CatalogObject, CoreWait, Cores, GrantRequest, Operations, OwnedObjects, PromiseReport,
-    SparkOperation, StoppedWrite, TableWait, VisibleChanges,
+    CatalogObject, CoreWait, Cores, GrantRequest, Operations, OwnedObjects, PolicyRequest,
+    PromiseReport, SparkOperation, StoppedWrite, TableWait, VisibleChanges,
 };
 pub use plugin_protocol::GrantAnswer;
 pub use poison::Poisoned;
 pub use pushed_state::{
-    GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, RIGHTS_ON, Revision,
-    StateSource,
+    GrantMessage, PolicyMessage, PushedPool, PushedRanger, PushedRights, PushedState, PushedUser,
+    RIGHTS_ON, Revision, StateSource,
 };
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
 pub use session_state::{Restored, unknown_changes};

@@ -21,7 +21,7 @@ use tonic::body::Body;
 use super::client::Client;
 use super::error::{SparkError, SparkErrorKind};
 use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
-use super::pushed_state::{GrantMessage, PushedState};
+use super::pushed_state::{GrantMessage, PolicyMessage, PushedState};
 
 /// Time limit for a look-up in the log of a table, or for a commit to it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(120);
@@ -36,6 +36,8 @@ pub(super) const REUSE_HEADER: &str = "libra-reuse-bin";
 
 /// How long one call to the plug-in may take, retries included.
 const CALL_LIMIT: Duration = Duration::from_secs(3);
+/// A state with Ranger's copy can have many megabytes, from which the plug-in builds Ranger's engine.
+const RANGER_PUSH_LIMIT: Duration = Duration::from_secs(20);
 /// For a result key, the plug-in may have to list all partitions of a large table.
 const REUSE_LIMIT: Duration = Duration::from_secs(30);
 /// To find what a user owns, the plug-in reads all tables of all catalogs.
@@ -82,25 +84,37 @@ pub struct SparkOperation {
     /// Names of the tables and views that the operation has read and changed.
     pub reads: Vec<String>,
     pub writes: Vec<String>,
+    /// The policies that applied. With any, nobody may learn the bytes and the numbers of tasks.
+    pub policies: Vec<String>,
     /// The streaming queries that the operation has started.
     pub streams: Vec<StreamProgress>,
     /// Rights that the operation lacked.
     pub missing_rights: Vec<GrantMessage>,
 }
 
-/// A GRANT or REVOKE statement that runs in Spark, and waits until Libra has committed it.
+/// A GRANT, a REVOKE or a change of a policy that runs in Spark, and waits until Libra has committed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantRequest {
     pub id: String,
     pub user: String,
     pub revoke: bool,
     pub grants: Vec<GrantMessage>,
+    /// If set, `grants` is empty.
+    pub policy: Option<PolicyRequest>,
     /// The names that the statement marks as users, with the word `USER`.
     pub users: Vec<String>,
     /// Whether the statement says `ALL` in place of the rights.
     pub all: bool,
     /// The object of the grants.
     pub object: CatalogObject,
+}
+
+/// A statement that creates or drops a policy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyRequest {
+    /// See [`libra_proto::registry::PolicyAction::parse`].
+    pub action: String,
+    pub policy: PolicyMessage,
 }
 
 /// What Spark's catalog knows about a table, view, schema or catalog.
@@ -385,7 +399,11 @@ impl Client {
     /// # Errors
     /// When Spark gives no answer in time. Without the state, the plug-in refuses all statements.
     pub async fn push(&self, state: &PushedState) -> Result<(), SparkError> {
-        let revision: Option<String> = self.call_plugin(Call::PushState(state), CALL_LIMIT).await?;
+        let limit = match state.rights.ranger {
+            Some(_) => RANGER_PUSH_LIMIT,
+            None => CALL_LIMIT,
+        };
+        let revision: Option<String> = self.call_plugin(Call::PushState(state), limit).await?;
         if revision.is_some() {
             self.note_plugin();
         }
@@ -615,6 +633,8 @@ mod tests {
             rights: PushedRights {
                 mode: "ON",
                 grants: from_value(rights["grants"].clone()).unwrap(),
+                policies: from_value(rights["policies"].clone()).unwrap(),
+                ranger: from_value(rights["ranger"].clone()).unwrap(),
                 users: from_value(rights["users"].clone()).unwrap(),
                 groups: ["analysts".to_owned()].into(),
             },
@@ -634,5 +654,23 @@ mod tests {
         let headers = MetadataMap::from_headers([header].into_iter().collect());
         let caller = headers.get_bin(CALLER_HEADER).unwrap().to_bytes().unwrap();
         assert_eq!(from_slice::<Value>(&caller).unwrap(), example("caller"));
+    }
+
+    #[test]
+    fn a_caller_has_all_groups_if_they_fit_and_else_the_named_ones() {
+        for (others, sent, has_all_groups) in [(200, 201, true), (400, 1, false)] {
+            let groups = (0..others).map(|n| format!("team-{n:05}"));
+            let header = example_state().caller_header(&StatementAccess {
+                groups: groups.chain(["analysts".to_owned()]).collect(),
+                ..StatementAccess::default()
+            });
+            assert!(header.1.len() <= 4_096);
+            let headers = MetadataMap::from_headers([header].into_iter().collect());
+            let caller = headers.get_bin(CALLER_HEADER).unwrap().to_bytes().unwrap();
+            let caller: Value = from_slice(&caller).unwrap();
+            assert_eq!(caller["groups"].as_array().unwrap().len(), sent);
+            assert_eq!(caller["groups"][sent - 1], "analysts");
+            assert_eq!(caller["hasAllGroups"], has_all_groups);
+        }
     }
 }

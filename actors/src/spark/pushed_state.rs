@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use http::{HeaderName, HeaderValue};
 use libra_proto::admin::SchedulingMode;
-use libra_proto::registry::{Grant, ObjectKind, Right, StatementAccess};
+use libra_proto::registry::{Grant, ObjectKind, Policy, PolicyKind, Right, StatementAccess};
 use serde::{Deserialize, Serialize, Serializer};
 use tonic::metadata::BinaryMetadataValue;
 
@@ -64,10 +64,71 @@ pub struct PushedRights {
     /// `OFF`, `REPORT` or `ON`.
     pub mode: &'static str,
     pub grants: Vec<GrantMessage>,
+    pub policies: Vec<PolicyMessage>,
+    /// `None` if Ranger is off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ranger: Option<PushedRanger>,
     pub users: Vec<PushedUser>,
-    /// The groups that have a grant.
+    /// The groups that a grant, a policy or Ranger's copy names.
     #[serde(skip)]
     pub groups: BTreeSet<String>,
+}
+
+/// Ranger's responses, in JSON. All are `None` without a copy. Then the plug-in allows nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PushedRanger {
+    pub service: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policies: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub roles: Option<String>,
+    /// Also `None` if the service has no tag policies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tags: Option<String>,
+}
+
+/// A [`Policy`], as Libra and its plug-in send it to each other. A request to drop it needs only `table` and `name`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PolicyMessage {
+    pub table: Vec<String>,
+    pub name: String,
+    pub kind: String,
+    pub columns: Vec<String>,
+    pub expression: String,
+    pub to: Vec<String>,
+    pub except: Vec<String>,
+    pub author: String,
+}
+
+impl From<Policy> for PolicyMessage {
+    fn from(policy: Policy) -> Self {
+        Self {
+            kind: policy.kind().label().to_owned(),
+            table: policy.table,
+            name: policy.name,
+            columns: policy.columns,
+            expression: policy.expression,
+            to: policy.to,
+            except: policy.except,
+            author: policy.author,
+        }
+    }
+}
+
+impl From<PolicyMessage> for Policy {
+    fn from(message: PolicyMessage) -> Self {
+        Self {
+            kind: PolicyKind::parse(&message.kind).unwrap_or_default().into(),
+            table: message.table,
+            name: message.name,
+            columns: message.columns,
+            expression: message.expression,
+            to: message.to,
+            except: message.except,
+            author: message.author,
+        }
+    }
 }
 
 /// A grant, as Libra and its plug-in send it to each other.
@@ -118,6 +179,7 @@ impl GrantMessage {
 #[serde(rename_all = "camelCase")]
 struct Caller<'a> {
     groups: Vec<&'a String>,
+    has_all_groups: bool,
     is_admin: bool,
     is_reader: bool,
     runs_again: bool,
@@ -125,6 +187,9 @@ struct Caller<'a> {
 
 /// The request header that tells the plug-in what the sender of a request may do.
 pub(super) const CALLER_HEADER: &str = "libra-caller-bin";
+
+/// Maximum size of a caller with all groups, as JSON. Base64 makes it 4 KiB. That leaves half of gRPC's 8 KiB to other headers.
+const MAX_CALLER_BYTES: usize = 3 << 10;
 
 /// A binary gRPC header with a message in JSON.
 pub(super) fn json_header(
@@ -140,18 +205,20 @@ pub(super) fn json_header(
 }
 
 impl PushedState {
-    /// The header that describes the sender of a request. The header lists only groups that have grants, because Spark
-    /// limits the size of headers.
+    /// The header that describes the sender of a request. Spark limits the size of headers. So if the sender has too many
+    /// groups, it lists only [`PushedRights::groups`].
     pub fn caller_header(&self, access: &StatementAccess) -> (HeaderName, HeaderValue) {
-        let groups = access.groups.iter();
-        let caller = Caller {
-            groups: groups
-                .filter(|group| self.rights.groups.contains(*group))
-                .collect(),
+        let mut caller = Caller {
+            groups: access.groups.iter().collect(),
+            has_all_groups: true,
             is_admin: access.is_admin,
             is_reader: access.is_reader,
             runs_again: access.runs_again,
         };
+        if serde_json::to_vec(&caller).is_ok_and(|it| it.len() > MAX_CALLER_BYTES) {
+            caller.groups.retain(|it| self.rights.groups.contains(*it));
+            caller.has_all_groups = caller.groups.len() == access.groups.len();
+        }
         json_header(CALLER_HEADER, &caller)
     }
 

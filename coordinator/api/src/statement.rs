@@ -116,6 +116,10 @@ pub struct Statement {
     /// The tables and views that the statement has changed, created or dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub writes: Vec<String>,
+    /// The row filters, masks and hidden columns that applied. With any, `usage` has only times: its bytes and tasks are 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(example = json!(["by_region on spark_catalog.hr.pay"]))]
+    pub policies: Vec<String>,
     /// The streaming queries that the statement has started, at most 100. Ended ones keep their last progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub streams: Vec<Stream>,
@@ -317,6 +321,7 @@ impl Statement {
             usage: record.usage.map(Usage::from),
             reads: record.reads.clone(),
             writes: record.writes.clone(),
+            policies: record.policies.clone(),
             streams: record.streams.iter().map(Stream::from).collect(),
             reused: record.reused_from().map(|_| true),
             reused_from: None,

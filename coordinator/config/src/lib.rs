@@ -55,6 +55,6 @@ pub use proxies::{Proxy, ProxyHost};
 pub use remote::{InvalidRemote, Remote};
 pub use settings::{
     Audit, AuditedSql, Authentication, Batches, Cluster, Config, GivenKeys, History, Http, Jwt,
-    Ldap, Limits, Lineage, Log, LogFormat, Login, McpMode, Node, REDACTION_KEY, Results, Scheduler,
-    Secret, Security, Session, Spark, Telemetry, Tls,
+    Ldap, Limits, Lineage, Log, LogFormat, Login, McpMode, Node, REDACTION_KEY, Ranger, Results,
+    Scheduler, Secret, Security, Session, Spark, Telemetry, Tls,
 };

@@ -15,7 +15,7 @@ use libra_proto::types::{Address, DEFAULT_GROUP};
 pub use self::node::{Cluster, Http, Node};
 pub use self::observability::{Audit, AuditedSql, Lineage, Log, LogFormat, Telemetry};
 pub(super) use self::security::RIGHTS_MODES;
-pub use self::security::{Authentication, Jwt, Ldap, Login, Secret, Security, Tls};
+pub use self::security::{Authentication, Jwt, Ldap, Login, Ranger, Secret, Security, Tls};
 pub use self::spark::{REDACTION_KEY, Spark};
 pub use self::workload::{Batches, History, Limits, Results, Scheduler, Session};
 use super::launch::{Launch, Manager};
@@ -49,6 +49,8 @@ pub struct Config {
     pub mcp: McpMode,
     #[key(section)]
     pub security: Security,
+    #[key(section)]
+    pub ranger: Ranger,
     #[key(section)]
     pub tls: Tls,
     #[key(section)]
@@ -182,6 +184,7 @@ impl Config {
             limits: Limits::default(),
             http: Http::default(),
             security: Security::default(),
+            ranger: Ranger::default(),
             tls: Tls::default(),
             audit: Audit::default(),
             lineage: Lineage::default(),

@@ -30,6 +30,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<Contradiction> {
         ldap_url(config),
         proxies(config),
         login(config),
+        ranger(config),
         lineage(config),
         tls(config),
         missing_file(
@@ -381,6 +382,25 @@ fn lineage(config: &Config) -> Option<Contradiction> {
     contradiction(
         &["libra.lineage.api-key", "libra.lineage.url"],
         "no lineage is sent without a URL; allowed: a URL, or no key",
+    )
+}
+
+fn ranger(config: &Config) -> Option<Contradiction> {
+    let ranger = &config.ranger;
+    if ranger.user.is_empty() != ranger.password.is_none() {
+        return contradiction(
+            &["libra.ranger.user", "libra.ranger.password"],
+            "a login to Ranger needs both; allowed: both, or neither",
+        );
+    }
+    let is_complete = match ranger.url {
+        Some(_) => !ranger.service.is_empty(),
+        None => ranger.service.is_empty() && ranger.user.is_empty(),
+    };
+    (!is_complete).then_some(())?;
+    contradiction(
+        &["libra.ranger.url", "libra.ranger.service"],
+        "Ranger needs a URL and a service; allowed: both, or no key of Ranger",
     )
 }
 

@@ -2,7 +2,7 @@
 
 use libra_proto::admin::{
     ClusterStatusResponse, DiagnoseResponse, GatherFactsResponse, LineageStatus, Node, NodeReply,
-    NodeState, Promise, ServerGroup, ShortcutBlocker, TableLock,
+    NodeState, PolicyStatus, Promise, ServerGroup, ShortcutBlocker, TableLock,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -18,6 +18,8 @@ pub struct Facts {
     pub server_groups: Vec<ServerGroup>,
     /// `None` if lineage is off.
     pub lineage: Option<LineageStatus>,
+    /// `None` without policies and without Ranger.
+    pub policies: Option<PolicyStatus>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -138,6 +140,7 @@ impl Facts {
             shortcut_blockers: gathered.shortcut_blockers,
             server_groups: gathered.server_groups,
             lineage: gathered.lineage,
+            policies: gathered.policies,
         }
     }
 

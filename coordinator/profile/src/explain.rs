@@ -19,11 +19,13 @@ const MUCH: u64 = 3;
 /// A join stands out if it multiplies its input rows by at least this factor, and returns `MIN_MATCHES` rows or more.
 const MANY_MATCHES: u64 = 10;
 const MIN_MATCHES: u64 = 1_000_000;
+const NO_NUMBERS: &str = "A policy has applied. The rows and times of the steps are not shown, because they would tell about hidden rows.";
 
 /// What Libra's plug-in in Spark reports about a statement.
 #[derive(Debug, Deserialize)]
 pub struct Report {
     plans: Vec<Vec<Operator>>,
+    #[serde(default)]
     stages: Vec<SparkStage>,
     /// How long all its tasks have waited for cores.
     #[serde(rename = "coreWaitMs")]
@@ -45,6 +47,11 @@ pub fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile 
         mut stages,
         core_wait_ms,
     } = report;
+    // The plug-in leaves descriptions and stages out if a policy has applied.
+    let mut operators = plans.iter().flatten().peekable();
+    let is_bound = stages.is_empty()
+        && operators.peek().is_some()
+        && operators.all(|it| it.description.is_empty());
     for stage in &mut stages {
         stage.skew = skew(stage);
     }
@@ -74,7 +81,10 @@ pub fn explain(job: JobId, text: &str, time_ms: u64, report: Report) -> Profile 
     Profile {
         job_id: job.to_string(),
         time_ms,
-        slowest_step: slowest_step(&steps, &stages, core_wait_ms, time_ms),
+        slowest_step: match is_bound {
+            true => NO_NUMBERS.to_owned(),
+            false => slowest_step(&steps, &stages, core_wait_ms, time_ms),
+        },
         plan: steps,
         stages,
     }
@@ -391,6 +401,23 @@ mod tests {
         let task = json!({"timeMs": time_ms, "rows": 10, "bytes": 100});
         json!({"stageId": id, "waitMs": 0, "timeMs": time_ms, "tasks": 8, "spillBytes": 0, "longestTask": task,
             "typicalTask": task})
+    }
+
+    #[test]
+    fn a_plan_under_a_policy_has_its_steps_and_says_why_it_has_no_numbers() {
+        let mut plan = join();
+        for operator in plan.as_array_mut().unwrap() {
+            *operator = with(
+                operator.clone(),
+                json!({"description": "", "rows": null, "stages": []}),
+            );
+        }
+        let report = json!({"plans": [plan], "stages": [], "coreWaitMs": 0});
+        let profile = explain(JOB, "", 5_000, serde_json::from_value(report).unwrap());
+        assert_eq!(profile.slowest_step, NO_NUMBERS);
+        let words: Vec<_> = profile.plan.iter().map(what_it_does).collect();
+        assert!(words.contains(&"reading `orders`".to_owned()), "{words:?}");
+        assert!(words.iter().any(|it| it.contains("joining")), "{words:?}");
     }
 
     /// Changes fields of a stage.

@@ -12,9 +12,11 @@ pub(super) struct Operator {
     pub(super) name: String,
     /// Spark's description, which lists columns in square brackets. It is not shown, as it can contain the query's
     /// values.
+    #[serde(default)]
     pub(super) description: String,
     pub(super) rows: Option<u64>,
     /// The stages that have computed the operator.
+    #[serde(default)]
     pub(super) stages: Vec<u64>,
     /// The operators from which this one gets its rows.
     inputs: Vec<u64>,

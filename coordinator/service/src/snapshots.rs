@@ -34,6 +34,8 @@ pub struct StatementSnapshot {
     pub is_spark_busy: bool,
     /// What the statement has consumed so far; `None` if it had no tasks, or if its usage is not measured.
     pub usage: Option<Usage>,
+    /// The policies that have applied so far. With any, `usage` has only times.
+    pub policies: Vec<String>,
     /// True if only the history still has the statement.
     pub is_past: bool,
     /// The statement whose result this one has got, and where that result is stored.
@@ -130,17 +132,30 @@ impl StatementService {
         let resets = session.and_then(|s| s.resets.last()).map_or(0, |r| r.at_ms);
         let measured = || {
             let measured = self.measured_usage(&record.server, &record.operation_id);
-            measured.filter(|it| it.has_tasks || it.usage.tasks > 0)
+            // A policy may still apply, and this node's last report may be from before. So counts wait for the record.
+            measured.filter(|it| {
+                it.is_bound || !registry.may_hide_data() && (it.has_tasks || it.usage.tasks > 0)
+            })
         };
+        let policies = match self
+            .servers
+            .spark_operation(&record.server, &record.operation_id)
+        {
+            Some(operation) if record.policies.is_empty() => operation.policies.clone(),
+            _ => record.policies.clone(),
+        };
+        let mut live = self.core.live.status(JobId(record.job));
+        live.progress = live.progress.filter(|_| policies.is_empty());
         StatementSnapshot {
             record: Arc::clone(record),
+            policies,
             owner: NodeId(session.map_or(0, |s| s.owner_node)),
             reset_ms: if resets >= record.submitted_at_ms {
                 resets
             } else {
                 0
             },
-            live: self.core.live.status(JobId(record.job)),
+            live,
             waiting_for: None,
             is_spark_busy: registry.keeps_slot(JobId(record.job)),
             usage: record.usage.or_else(|| Some(measured()?.usage)),

@@ -7,6 +7,7 @@
 //! - `scaling`: decides which servers each server group has. `released_uploads`: cleans up after parked sessions.
 //! - `locks`: the locks and versions of tables.
 //! - `lineage`: sends statements and batches to a receiver of OpenLineage events.
+//! - `ranger`: downloads the policies of Apache Ranger.
 //! - `probes`: health of the Spark servers and of the disk.
 //! - `event_log`: log lines and counters for events. `leader_note`: the log entry of a new leader.
 //! - `first_token`: the first administrator's token. `read_limits`: stops statements that read too much.
@@ -25,6 +26,7 @@ pub(crate) mod leader_note;
 pub(crate) mod lineage;
 pub(crate) mod locks;
 mod probes;
+pub(crate) mod ranger;
 pub(crate) mod read_limits;
 pub(crate) mod released_uploads;
 pub(crate) mod repair;

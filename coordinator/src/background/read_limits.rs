@@ -36,8 +36,9 @@ fn over_limit(registry: &RaftRegistry, service: &BackgroundService) -> Vec<Bytes
     let readers = registry.view(Registry::limited_readers).into_iter();
     let reads = readers.filter_map(|(statement, limit)| {
         let operation = service.spark_operation(&statement.server, &statement.operation_id)?;
-        let (job, bytes) = (statement.job, operation.read_bytes);
-        (bytes > limit).then_some(BytesRead { job, bytes })
+        // The command stays in the log, which must not have the bytes of a statement that a policy binds.
+        let (job, bytes) = (statement.job, limit.saturating_add(1));
+        (operation.read_bytes > limit).then_some(BytesRead { job, bytes })
     });
     reads.collect()
 }

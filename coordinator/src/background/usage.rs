@@ -55,6 +55,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
             if let Some(operation) = operation {
                 usage.reads.clone_from(&operation.reads);
                 usage.writes.clone_from(&operation.writes);
+                usage.policies.clone_from(&operation.policies);
                 usage.streams = StreamProgress::bounded(&operation.streams);
             }
         }
@@ -92,6 +93,7 @@ fn interim_usage(
         usage,
         reads: operation.reads.clone(),
         writes: operation.writes.clone(),
+        policies: operation.policies.clone(),
         streams,
         is_interim: true,
     })
@@ -159,7 +161,9 @@ impl OpenStatements {
             if !has_tasks && before == statement.usage && settled.len() < MAX_BATCH {
                 settled.push(StatementUsage {
                     job: job.0,
-                    usage: statement.usage.filter(|usage| usage.tasks > 0),
+                    usage: statement
+                        .usage
+                        .filter(|it| it.tasks > 0 || measured.is_bound),
                     ..StatementUsage::default()
                 });
             }
@@ -179,7 +183,11 @@ mod tests {
             tasks: 1,
             ..Usage::default()
         };
-        Some(MeasuredUsage { usage, has_tasks })
+        Some(MeasuredUsage {
+            usage,
+            has_tasks,
+            is_bound: false,
+        })
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod installation;
 mod lineage;
 mod pools;
 mod raft;
+mod ranger;
 mod scrape;
 mod server_groups;
 mod spark;
@@ -66,6 +67,7 @@ impl Collector for Sources {
         cluster::collect_lease(&mut scrape, self.lease.get());
         pools::collect(&mut scrape, &self.service);
         lineage::collect(&mut scrape, &self.service);
+        ranger::collect(&mut scrape, &self.service);
         server_groups::collect(&mut scrape, &self.service);
         streams::collect(&mut scrape, &self.service, &mut self.stream_labels.lock());
         installation::collect(&mut scrape, &self.service.options().config.node.data_dir);

@@ -72,6 +72,7 @@ impl Parts {
         let leases = NodeLeases::new(raft.clone());
         let mut identity = NodeIdentity::new(environment.addresses.clone(), store_uuid);
         identity.sends_lineage = config.lineage.url.is_some();
+        identity.ranger = config.ranger.source();
         let conf = DefaultConf::new(config.spark.conf.clone());
         let process = ProcessInfo {
             identity: identity.clone(),

@@ -9,7 +9,7 @@ use libra_storage::history;
 use super::parts::Parts;
 use crate::background::{
     BackgroundTasks, EventLog, batches, cleaner, cut_off, first_token, keep_shared_session,
-    leader_note, lineage, locks, read_limits, released_uploads, repair, rights, scaling,
+    leader_note, lineage, locks, ranger, read_limits, released_uploads, repair, rights, scaling,
     session_moves, session_state, usage, write_recovery,
 };
 
@@ -99,6 +99,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
 
     // Spark servers.
     tasks.spawn("grants", rights::run(registry(), service(), client));
+    tasks.spawn("ranger", ranger::run(registry(), service()));
     tasks.spawn("locks", locks::run(registry(), service(), client));
     tasks.spawn("spark-operations", service().watch_spark_operations(client));
     tasks.spawn("scaling", scaling::run(registry(), service()));

@@ -11,7 +11,7 @@ mod values;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::events::{BatchAccepted, Event, ServerGroupChanged, event};
+use crate::events::{BatchAccepted, Event, PolicyChanged, ServerGroupChanged, event};
 use crate::registry::{BatchProgram, StatementRecord};
 use statement::StatementSecrets;
 
@@ -71,6 +71,12 @@ pub fn redact_event(event: &Event) -> Cow<'_, Event> {
     let kind = match &event.kind {
         Some(event::Kind::BatchAccepted(it)) => changed(&it.file)
             .map(|file| event::Kind::BatchAccepted(BatchAccepted { file, ..it.clone() })),
+        Some(event::Kind::PolicyChanged(it)) => changed(&it.policy).map(|policy| {
+            event::Kind::PolicyChanged(PolicyChanged {
+                policy,
+                ..it.clone()
+            })
+        }),
         // The reason of a failed start quotes Spark's log.
         Some(event::Kind::ServerGroupChanged(it)) => changed(&it.reason).map(|reason| {
             event::Kind::ServerGroupChanged(ServerGroupChanged {

@@ -15,6 +15,7 @@ mod levels;
 mod limits;
 mod lineage;
 mod locks;
+mod policies;
 mod pool_terms;
 mod reserves;
 mod reuse;
@@ -45,6 +46,7 @@ pub use levels::*;
 pub use limits::{MAX_STATEMENT_BYTES, admin_reserve, user_share};
 pub use lineage::{LineageRun, PARENT_TAG, ParentRun};
 pub use locks::{AbandonedCommit, LOCK_TIMEOUT, LockAnswer, LockReport, QueuedLock};
+pub use policies::RANGER_DECIDES;
 pub use reserves::{fit_reserves, free_for_pool};
 pub use reuse::ReuseRequest;
 pub use servers::{
@@ -57,4 +59,4 @@ pub use users::sorted_names;
 
 /// The version of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`). Both sides must have
 /// the same one.
-pub const PLUGIN_PROTOCOL: u32 = 4;
+pub const PLUGIN_PROTOCOL: u32 = 5;

@@ -22,6 +22,7 @@ mod lineage;
 mod locks;
 mod lost_state;
 mod placement;
+mod policies;
 mod pool_limits;
 mod queries;
 mod records;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use libra_proto::registry::{
     BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, FolderVersions,
-    GrantRecord, LineageProgress, LockOwner, NodeRecord, PastKey as PastKeyRecord, PoolRecord,
-    RequestRecord, Revisions, ServerGroupRecord, ServerRecord, SessionRecord, SessionState,
-    SessionStateRecord, Settings, SnapshotRecord, StatementRecord, StatementState, TokenRecord,
-    UserRecord,
+    GrantRecord, LineageProgress, LockOwner, NodeRecord, PastKey as PastKeyRecord, PolicyRecord,
+    PoolRecord, RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord, ServerRecord,
+    SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord, StatementRecord,
+    StatementState, TokenRecord, UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
@@ -55,6 +55,11 @@ pub(super) struct Records {
     pub(super) tokens: BTreeMap<String, TokenRecord>,
     /// Granted and missing rights, by their texts.
     pub(super) grants: BTreeMap<String, GrantRecord>,
+    /// By table and name.
+    pub(super) policies: BTreeMap<(Vec<String>, String), PolicyRecord>,
+    /// It may be of another source than that of the nodes, and then does not count.
+    pub(super) ranger_copy: Option<RangerCopy>,
+    pub(super) ranger_polls: RangerPolls,
     pub(super) users: BTreeMap<String, UserRecord>,
     /// Fixed and launched Spark servers, by id.
     pub(super) servers: BTreeMap<String, ServerRecord>,

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, BatchState, CleanupRecord, Incarnation, Rejection, RejectionCode, Restored,
-    ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset, SessionState,
-    Settings, Sharing, StatementRecord, StatementState, TokenRecord, Unreachable, UserRecord,
-    Written,
+    BatchRecord, BatchState, CleanupRecord, Incarnation, RangerCopy, Rejection, RejectionCode,
+    Restored, ServerGroupRecord, ServerRecord, ServerState, SessionRecord, SessionReset,
+    SessionState, Settings, Sharing, StatementRecord, StatementState, TokenRecord, Unreachable,
+    UserRecord, Written,
 };
 use libra_proto::types::{
     BatchId, DEFAULT_GROUP, ErrorClass, JobId, parking_name, session_of_server, sorted_names,
@@ -86,6 +86,7 @@ pub(super) fn revive(
         let statement = end_of(statement, owner, plan.now, &mut summary);
         statements.insert(job, Arc::new(statement));
     }
+    let is_polled = |copy: &RangerCopy| present.nodes.values().any(|it| it.ranger == copy.source);
     let floors = [present.epoch_floor, backup.epoch_floor];
     let records = Records {
         clock_ms: present.clock_ms.max(backup.clock_ms),
@@ -98,6 +99,16 @@ pub(super) fn revive(
         },
         pools: backup.pools,
         grants: backup.grants,
+        policies: backup.policies,
+        // A copy that the new cluster has downloaded is the newer one.
+        ranger_polls: match present.ranger_copy {
+            Some(_) => present.ranger_polls.clone(),
+            None => backup.ranger_polls,
+        },
+        ranger_copy: present
+            .ranger_copy
+            .clone()
+            .or(backup.ranger_copy.filter(is_polled)),
         users: users(present, backup.users),
         tokens: tokens(present, backup.tokens),
         sessions,

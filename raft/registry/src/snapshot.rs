@@ -49,6 +49,8 @@ impl Registry {
             .chain(pools)
             .chain(tokens)
             .chain(grants)
+            .chain(records.policies.into_values().map(Entity::Policy))
+            .chain(records.ranger_copy.map(Entity::RangerCopy))
             .chain(users)
             .chain(records.server_groups.into_values().map(Entity::ServerGroup))
             .chain(servers.map(Entity::Server))
@@ -193,6 +195,7 @@ fn header(records: &Records) -> SnapshotHeader {
         last_server: records.last_server,
         revisions: Some(records.revisions.clone()),
         lineage: Some(records.lineage.clone()),
+        ranger_polls: Some(records.ranger_polls.clone()),
     }
 }
 
@@ -215,6 +218,7 @@ fn records_of(header: &SnapshotHeader, known_level: u32) -> Result<Records, Rest
         last_batch: header.last_batch,
         last_server: header.last_server,
         lineage: header.lineage.clone().unwrap_or_default(),
+        ranger_polls: header.ranger_polls.clone().unwrap_or_default(),
         revisions: header
             .revisions
             .clone()
@@ -240,6 +244,17 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
         Entity::Grant(record) => {
             let grant = record.grant.clone().unwrap_or_default();
             insert(&mut records.grants, grant.text(), record, "grant")
+        }
+        Entity::Policy(record) => {
+            let policy = record.policy.clone().unwrap_or_default();
+            let what = format!("the policy {}", policy.label());
+            let earlier = records.policies.insert((policy.table, policy.name), record);
+            earlier.map_or(Ok(()), |_| Err(RestoreError::Duplicate { what }))
+        }
+        Entity::RangerCopy(copy) => {
+            let what = "the copy of Ranger's policies".to_owned();
+            let earlier = records.ranger_copy.replace(copy);
+            earlier.map_or(Ok(()), |_| Err(RestoreError::Duplicate { what }))
         }
         Entity::User(user) => insert(&mut records.users, user.user.clone(), user, "user"),
         Entity::LockOwner(owner) => {

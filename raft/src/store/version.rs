@@ -11,7 +11,7 @@ const PREFIX: &str = "libra-raft ";
 
 /// The current version of the data directory's layout. Each change that older programs would misread needs a new
 /// number. A new field in a protobuf message needs no new number.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// Checks the version of an existing data directory, or writes the version file of a new one.
 pub(crate) fn check(data_dir: &Path, is_new: bool) -> Result<(), StartError> {

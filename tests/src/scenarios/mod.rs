@@ -15,6 +15,7 @@ mod exclusive_servers;
 pub mod lake;
 mod lost_servers;
 mod mcp;
+pub mod policies;
 pub mod preemption;
 mod restarts;
 pub mod server_groups;
@@ -49,6 +50,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<lost_servers::LostServers>("lost-servers"),
     entry::<lake::LostWrites>("lost-writes"),
     entry::<mcp::Mcp>("mcp"),
+    entry::<policies::Policies>("policies"),
     entry::<preemption::Preemption>("preemption"),
     entry::<cluster::Prove>("prove"),
     entry::<restarts::Restarts>("restarts"),

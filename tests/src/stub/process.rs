@@ -113,6 +113,14 @@ impl StubProcess {
         self.get("/pushed").await
     }
 
+    /// Takes Libra's answer to the setting `grant_request`; null if there is none yet.
+    ///
+    /// # Errors
+    /// If the control port does not respond.
+    pub async fn take_grant_answer(&self) -> Result<Value> {
+        self.get("/grant-answer").await
+    }
+
     /// Changes the settings named in a JSON object.
     ///
     /// # Errors

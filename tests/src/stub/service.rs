@@ -252,6 +252,10 @@ impl SparkConnectService for Service {
             return Err(Status::internal("config operation not set"));
         };
         if is_from_libra {
+            // Libra repeats this call at once, because the real plug-in lets it wait.
+            if plug_in_call(&operation).is_some_and(|it| it["call"] == "next-grant-request") {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
             let mut pairs = self
                 .shared
                 .with(|engine, now| engine.call_plug_in(now, &operation));

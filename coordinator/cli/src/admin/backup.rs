@@ -375,7 +375,7 @@ pub(super) mod tests {
 
     /// A valid backup file in the format of `backup.proto`.
     pub(in crate::admin) fn example() -> Vec<u8> {
-        let mut bytes = b"LIBRABK2".to_vec();
+        let mut bytes = b"LIBRABK3".to_vec();
         bytes.extend(framed(Frame::Header(header())));
         bytes.extend(framed(Frame::Record(bytes::Bytes::new())));
         let mut hash = Xxh3::new();

@@ -404,6 +404,17 @@ impl EventView {
                 let how = if it.revoked { "revoked" } else { "granted" };
                 format!("{how}: {}", it.grants.join("; "))
             }
+            Kind::PolicyChanged(it) => format!("policy {}: {}", it.action, it.policy),
+            Kind::RangerChanged(it) => match it.policy_version {
+                Some(version) => format!(
+                    "Ranger's service {} is at policy version {version}",
+                    it.service
+                ),
+                None => format!(
+                    "Ranger's service {} at {} is {}",
+                    it.service, it.url, it.action
+                ),
+            },
             Kind::SettingsChanged(it) => format!("settings are at version {}", it.version),
             Kind::FeatureLevelRaised(it) => format!("the feature level is {}", it.level),
             Kind::Restored(it) => {

@@ -6,10 +6,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use libra_config_derive::Section;
-use libra_proto::registry::{Members, RightsMode};
+use libra_proto::registry::{Members, RangerSource, RightsMode};
 
 use crate::declaration::Stored;
-use crate::parse::{Allowed, TEN_YEARS, flag, minutes, names, path, seconds, some, text, word};
+use crate::parse::{
+    Allowed, TEN_YEARS, flag, minutes, names, path, seconds, some, text, whole, word,
+};
 use crate::proxies::{Proxy, hosts};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
@@ -147,6 +149,50 @@ pub struct Login {
     /// How long a login lasts; changes of the user's groups count from the next one on.
     #[key(name = "lifetime-minutes", default = "720", one = |v| minutes(v, 1, TEN_YEARS))]
     pub lifetime: Duration,
+}
+
+/// Apache Ranger, whose policies for Hive then decide in place of Libra's grants on tables.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
+#[key(prefix = "libra.ranger")]
+pub struct Ranger {
+    /// Ranger Admin, such as `https://ranger:6182`; its policies then decide about tables; unset = no Ranger.
+    #[key(one = some(ranger_url))]
+    pub url: Option<String>,
+    /// Name of the Hive service in Ranger; needed with `url`.
+    #[key(one = text)]
+    pub service: String,
+    /// The account that downloads the policies; unset = no login.
+    #[key(one = text)]
+    pub user: String,
+    /// Password of that account, better as LIBRA_RANGER_PASSWORD.
+    #[key(one = |v| Ok((!v.is_empty()).then(|| Secret::new(v))))]
+    pub password: Option<Secret>,
+    /// Time between two questions to Ranger for changes.
+    #[key(name = "poll-seconds", default = "30", one = |v| whole(v, 1, 300).map(Duration::from_secs))]
+    pub poll_interval: Duration,
+}
+
+impl Ranger {
+    /// `None` if Ranger is off.
+    pub fn source(&self) -> Option<RangerSource> {
+        Some(RangerSource {
+            url: self.url.clone()?,
+            service: self.service.clone(),
+        })
+    }
+}
+
+fn ranger_url(url: &str) -> Result<String, Allowed> {
+    let is_http = url.parse::<http::Uri>().is_ok_and(|uri| {
+        uri.host().is_some_and(|it| !it.is_empty())
+            && matches!(uri.scheme_str(), Some("http" | "https"))
+    });
+    // The URL is in the registry and in events, so it must have no place for a secret.
+    (is_http && !url.contains(['@', '?', '#', ',']))
+        .then(|| url.trim_end_matches('/').to_owned())
+        .ok_or_else(|| {
+            "one `http://host:port` or `https://host:port`, without a user or a query".to_owned()
+        })
 }
 
 /// TLS files, in PEM format. Without [`Tls::certificate`] no port uses TLS.

@@ -10,6 +10,7 @@ mod default_session;
 mod lineage;
 mod members;
 mod nodes;
+mod policies;
 mod server_groups;
 mod settings;
 mod spark;
@@ -60,6 +61,8 @@ pub enum Check {
     Settings,
     /// No limit is nearly reached, and none can be avoided by naming another pool.
     Limits,
+    /// Libra has a fresh copy of Ranger's policies, and it is known who can get around policies.
+    Policies,
     /// Lineage is off, or its receiver takes all runs.
     Lineage,
 }
@@ -127,6 +130,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     settings::judge(facts, &mut findings);
     default_session::judge(facts, &mut findings);
     members::judge(facts, &mut findings);
+    policies::judge(facts, &mut findings);
     lineage::judge(facts, &mut findings);
     let Findings(mut findings) = findings;
     findings.sort_by_key(|found| (std::cmp::Reverse(found.severity), found.check, found.node));

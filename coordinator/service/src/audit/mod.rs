@@ -332,6 +332,8 @@ pub fn describe_change(kind: &Kind) -> Option<(&'static str, Value)> {
         Kind::UserChanged(it) if it.disabled => of("user-disabled", it),
         Kind::UserChanged(it) => of("user-enabled", it),
         Kind::GrantsChanged(it) => of("grants-changed", it),
+        Kind::PolicyChanged(it) => of("policy-changed", it),
+        Kind::RangerChanged(it) => of("ranger-changed", it),
         Kind::NodeStateChanged(it) => of("node-state-changed", it),
         Kind::NodeRemoved(it) => of("node-removed", it),
         Kind::Restored(it) => of("restored", it),

@@ -1,7 +1,6 @@
 //! Who a caller is, and what the caller may do and hold.
 
 pub(crate) mod authentication;
-pub(crate) mod grant_review;
 pub(crate) mod passwords;
 pub(crate) mod proxies;
 pub(crate) mod rights;

@@ -13,11 +13,11 @@ use libra_proto::registry::{
     ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
     command,
 };
-use libra_proto::types::{EVERYONE, GrantError, Naming};
+use libra_proto::types::{EVERYONE, GrantError, Naming, RANGER_DECIDES};
 use libra_raft::registry::Registry;
+use libra_rights::{AskedGrant, Principals, Review};
 use tokio::time::Instant;
 
-use crate::auth::grant_review::{AskedGrant, Principals, Review};
 use crate::caller::forbidden;
 use crate::{BackgroundService, Caller, ErrorCode, READER, RightsService, Role, ServiceError};
 
@@ -158,7 +158,10 @@ impl RightsService {
                     .grant
                     .as_ref()
                     .filter(|_| !record.is_missing)
-                    .and_then(|it| principals.doubt(it)),
+                    .and_then(|it| match is_left_to_ranger(registry, it) {
+                        true => Some(format!("It does not count: {RANGER_DECIDES}")),
+                        false => principals.doubt(it),
+                    }),
                 record: record.clone(),
             });
             listed.collect()
@@ -245,7 +248,8 @@ impl RightsService {
                 owners: object.map(|_| owners.as_slice()),
                 is_unknown_object: object.is_some_and(|it| !it.exists),
                 principals: &principals,
-                mode: rights_mode(registry),
+                mode: registry.rights_mode(),
+                has_ranger: registry.ranger().is_some(),
             };
             match change {
                 GrantChange::Revoke => review.revocation(asked),
@@ -263,7 +267,11 @@ impl RightsService {
     }
 
     /// The same grant, with its user's name as [`crate::AuthService::user_named`] spells it. Names of groups stay as they are.
-    fn to_known_spelling(&self, asked: &AskedGrant, principals: &Principals) -> AskedGrant {
+    pub(crate) fn to_known_spelling(
+        &self,
+        asked: &AskedGrant,
+        principals: &Principals,
+    ) -> AskedGrant {
         let (mut meant, name) = (asked.clone(), &asked.grant.to);
         let user = self.auth.user_named(name);
         let may_be_group = asked.grant.group().is_some()
@@ -346,30 +354,21 @@ impl RightsService {
         }
     }
 
-    async fn commit_statement(&self, request: &GrantRequest) -> Result<GrantOutcome, ServiceError> {
+    /// Returns the warnings.
+    async fn commit_statement(&self, request: &GrantRequest) -> Result<Vec<String>, ServiceError> {
         let caller = self.core.caller(Instant::now());
         let caller = caller.with_unchecked_name(request.user.parse().ok());
+        if let Some(policy) = &request.policy {
+            return self.commit_policy(&caller, request, policy).await;
+        }
         let change = match request.revoke {
             true => GrantChange::Revoke,
             false => GrantChange::Grant,
         };
-        let mut asked = Vec::new();
-        for mut grant in request.grants.iter().filter_map(GrantMessage::to_grant) {
-            let to = match request.users.contains(&grant.to) {
-                true => format!("user:{}", grant.to),
-                false => grant.to,
-            };
-            grant.to = Grant::parse_principal(&to)
-                .map_err(|error| ServiceError::invalid(error.field, &*to, error.allowed))?;
-            let names_user = Grant::names_user(&to);
-            asked.push(AskedGrant {
-                grant,
-                names_user,
-                is_part_of_all: request.all,
-            });
-        }
-        self.review_and_commit(&caller, &asked, change, Some(&request.object))
-            .await
+        let grants = request.grants.iter().filter_map(GrantMessage::to_grant);
+        let asked = asked_by(request, grants)?;
+        let outcome = self.review_and_commit(&caller, &asked, change, Some(&request.object));
+        Ok(outcome.await?.warnings)
     }
 
     /// Asks the Spark servers for the rights that were missing, and records them. The regular reports come only while
@@ -473,7 +472,7 @@ impl RightsService {
         let (mode, is_allowed) = self.core.view(|registry| {
             let is_allowed =
                 access.is_admin || GrantIndex::new(registry).covers(&needed, &access.groups);
-            (rights_mode(registry), is_allowed)
+            (registry.rights_mode(), is_allowed)
         });
         if is_allowed {
             return Ok(());
@@ -510,22 +509,21 @@ impl RightsService {
     /// Whether Spark has to know the latest grants before it runs a plan of this caller.
     pub fn checks_rights(&self, caller: &Caller) -> bool {
         let is_reader = caller.identity().is_some_and(|identity| identity.is_reader);
-        is_reader || self.rights_are_on()
+        is_reader || self.rights_are_on() || self.core.awaits_ranger()
     }
 
     pub(crate) fn rights_are_on(&self) -> bool {
-        self.core
-            .view(|registry| rights_mode(registry) == RightsMode::On)
+        self.core.view(Registry::rights_mode) == RightsMode::On
     }
 }
 
 impl BackgroundService {
-    /// Commits a `GRANT` or `REVOKE` statement, and returns the answer for it. Spark has checked that its user may do
-    /// this.
+    /// Commits a `GRANT`, a `REVOKE` or a change of a policy, and returns the answer for it. Spark has checked that its
+    /// user may do this.
     pub async fn commit_grant_request(&self, request: &GrantRequest) -> GrantAnswer {
         match self.rights.commit_statement(request).await {
-            Ok(outcome) => GrantAnswer {
-                warnings: outcome.warnings,
+            Ok(warnings) => GrantAnswer {
+                warnings,
                 ..GrantAnswer::default()
             },
             Err(error) => GrantAnswer {
@@ -538,11 +536,24 @@ impl BackgroundService {
 
     /// Records the rights that statements have lacked, as far as Spark has reported them.
     pub async fn record_missing_rights(&self) {
-        if self.view(rights_mode) != RightsMode::Off {
+        if self.view(Registry::rights_mode) != RightsMode::Off {
             let reported = self.servers.spark_operations.missing_rights();
             self.rights.record_missing(&reported).await;
         }
     }
+}
+
+/// Reads the names in the grants of an SQL statement.
+pub(crate) fn asked_by(
+    request: &GrantRequest,
+    grants: impl Iterator<Item = Grant>,
+) -> Result<Vec<AskedGrant>, ServiceError> {
+    let asked = grants.map(|grant| {
+        let to = grant.to.clone();
+        AskedGrant::of_statement(grant, &request.users, request.all)
+            .map_err(|error| ServiceError::invalid(error.field, to, error.allowed))
+    });
+    asked.collect()
 }
 
 /// The owners of an object and of its schema, each as a grant of `OWN`.
@@ -555,9 +566,9 @@ fn is_too_long(grant: &Grant) -> bool {
     grant.text().len() > MAX_GRANT_BYTES
 }
 
-fn rights_mode(registry: &Registry) -> RightsMode {
-    let settings = registry.settings();
-    settings.map_or(RightsMode::Off, |settings| settings.rights())
+/// Whether Ranger decides about this right, so that no grant counts.
+pub(crate) fn is_left_to_ranger(registry: &Registry, grant: &Grant) -> bool {
+    grant.right().is_left_to_ranger() && registry.ranger().is_some()
 }
 
 /// Whether somebody has granted a right that was missing.

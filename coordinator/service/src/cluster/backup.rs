@@ -211,6 +211,8 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             | Entity::PastKey(_)
             | Entity::UsageDay(_)
             | Entity::Grant(_)
+            | Entity::Policy(_)
+            | Entity::RangerCopy(_)
             | Entity::ServerGroup(_)
             | Entity::User(_)
             | Entity::Batch(_)

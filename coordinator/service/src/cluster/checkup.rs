@@ -127,6 +127,7 @@ impl ClusterService {
             facts.locks.clear();
             facts.shortcut_blockers.clear();
             facts.lineage = None;
+            facts.policies = None;
             facts.server_groups.clear();
         }
         Ok(facts)
@@ -146,6 +147,7 @@ impl ClusterService {
         let at_ms = self.core.now_ms();
         facts.shortcut_blockers = self.core.view(|it| it.shortcut_blockers(at_ms));
         facts.lineage = self.core.view(|it| it.lineage_status(at_ms));
+        facts.policies = self.core.view(|it| it.policy_status(at_ms));
         facts.server_groups = self
             .servers
             .server_groups(&this_node)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libra_config::{Port, Secret};
+use libra_proto::registry::RangerSource;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -15,6 +16,7 @@ pub struct NodeIdentity {
     pub store_uuid: String,
     /// Whether the node has a receiver for lineage.
     pub sends_lineage: bool,
+    pub ranger: Option<RangerSource>,
     boot: Arc<watch::Sender<Boot>>,
     leaving: CancellationToken,
 }
@@ -44,6 +46,7 @@ impl NodeIdentity {
             addresses,
             store_uuid,
             sends_lineage: false,
+            ranger: None,
             boot: Arc::new(watch::Sender::new(Boot::new())),
             leaving: CancellationToken::new(),
         }

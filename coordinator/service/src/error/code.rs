@@ -89,6 +89,7 @@ table! {
     /// No such grant exists, and the revocation would not have the effect that its sender expects.
     NotRevoked: "not-revoked", 409, "The right cannot be revoked this way",
         "`libra admin rights list --user NAME` shows all grants of a user";
+    PolicyConflict: "policy-conflict", 409, "The change does not fit the policies, or Ranger decides";
     StatementNotFinished: "statement-not-finished", 409, "The statement has not ended";
     StatementFailed: "statement-failed", 409, "The statement has no result";
     BodyTooLarge: "body-too-large", 413, "The body is too long";

@@ -107,6 +107,7 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
             let message = format!("pool `{subject}` runs in the server group `{groups}`");
             ServiceError::new(ErrorCode::OtherServerGroup, message).with("pool", subject)
         }
+        RejectionCode::PolicyConflict => ServiceError::new(ErrorCode::PolicyConflict, subject),
         code => match same_name(code) {
             Some(code) => {
                 let message = format!("{}: `{subject}`", code.kind().title);

@@ -76,6 +76,7 @@ impl Core {
 
     pub async fn read_index(&self, caller: &Caller) -> Result<(), ServiceError> {
         let until = caller.leader_deadline();
+        wait_for_leader(until, || !self.awaits_ranger()).await?;
         let attempt = || self.registry.handle.read_index();
         let reached = repeat_until(until, Duration::ZERO, attempt, |_| true).await;
         match reached {
@@ -129,7 +130,7 @@ impl Core {
     ) -> Result<Result<applied::Result, Rejection>, ServiceError> {
         let until = caller.leader_deadline();
         // Without a leader nothing is proposed, so the error can say that nothing has changed.
-        wait_for_leader(until, || self.registry.handle.leader().is_some()).await?;
+        wait_for_leader(until, || self.leader().is_some() && !self.awaits_ranger()).await?;
         let mut in_doubt = false;
         let mut disk_full = false;
         let command = self.command(caller, kind);
@@ -168,10 +169,10 @@ impl Core {
     }
 
     fn command(&self, caller: &Caller, kind: command::Kind) -> Command {
-        let request_id = if is_repeatable(&kind) {
-            Vec::new()
-        } else {
-            Uuid::new_v4().into_bytes().to_vec()
+        let request_id = match &kind {
+            command::Kind::ChangePolicy(change) => change.request_id.clone(),
+            kind if is_repeatable(kind) => Vec::new(),
+            _ => Uuid::new_v4().into_bytes().to_vec(),
         };
         Command {
             request_id,
@@ -181,6 +182,12 @@ impl Core {
             may_use_reserve: caller.may_use_reserve(),
             ..self.registry.command(kind)
         }
+    }
+
+    /// Whether this node has `libra.ranger`, but has not yet registered it. Its ports are open already. Requests wait, because
+    /// Libra's own grants would decide.
+    pub(crate) fn awaits_ranger(&self) -> bool {
+        self.options.config.ranger.url.is_some() && self.view(|it| it.ranger().is_none())
     }
 
     /// The leader of the cluster, as far as this node knows.

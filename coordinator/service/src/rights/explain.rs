@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use libra_actors::spark::GrantMessage;
-use libra_api::{Reason, RightsOfUser};
+use libra_api::{Policy, Reason, RightsOfUser};
 use libra_proto::registry::{Grant, GrantRecord, ObjectKind, Right};
-use libra_proto::types::{EVERYONE, Naming};
+use libra_proto::types::{EVERYONE, Naming, RANGER_DECIDES};
+use libra_rights::{Sources, gives};
 
-use super::reasons::{Sources, gives};
-use crate::auth::rights::owners_of;
+use crate::auth::rights::{is_left_to_ranger, owners_of};
 use crate::caller::forbidden;
 use crate::{Caller, RightsService, ServiceError};
 
@@ -45,6 +45,10 @@ pub struct ObjectRights {
     pub is_complete: bool,
     /// Whether the caller may grant and revoke rights on it.
     pub may_manage: bool,
+    /// Those of its policies that the caller may see.
+    pub policies: Vec<Policy>,
+    /// If Ranger decides, `grants` and `readers` are empty.
+    pub has_ranger: bool,
 }
 
 impl RightsService {
@@ -62,7 +66,7 @@ impl RightsService {
         let object = object_of(&question)?;
         let right = question.right.and(object.as_ref()).map(Grant::right);
         self.core.catch_up(caller).await?;
-        let (owners, mut warnings) = match &object {
+        let (mut owners, mut warnings) = match &object {
             Some(object) => self.owners_or_warning(object).await,
             None if question.skips_search || !caller.sees(user) => Default::default(),
             None => self.owned_or_warnings(caller, user).await,
@@ -85,6 +89,12 @@ impl RightsService {
             it.applies_to_user(user, &access.groups) && gives(it, right, object.as_ref())
         });
         let grants = grants.into_iter().filter_map(|it| it.grant).collect();
+        if self.has_ranger() && right.is_none_or(Right::is_left_to_ranger) {
+            owners.clear();
+            warnings = vec![format!(
+                "{RANGER_DECIDES}, so these rights are missing here"
+            )];
+        }
         let reasons = Sources::new(self.rights_are_on(), owners, grants).reasons(user, &access);
         let is_disabled = self.core.view(|registry| registry.is_disabled(user));
         let is_certain = warnings.is_empty() || !reasons.is_empty() || is_disabled;
@@ -131,8 +141,11 @@ impl RightsService {
                 sources.reasons(own_name, &self.statement_access(caller)),
             )],
         };
-        readers.retain(|(_, reasons)| !reasons.is_empty());
+        let has_ranger = self.has_ranger();
+        readers.retain(|(_, reasons)| !reasons.is_empty() && !has_ranger);
         Ok(ObjectRights {
+            policies: self.visible_policies(caller, &self.policies_on(Some(&object)), &owners),
+            has_ranger,
             object,
             exists: in_catalog.map(|it| it.exists),
             owners,
@@ -155,11 +168,16 @@ impl RightsService {
         })
     }
 
+    /// The wanted grants, as far as they count.
     pub(super) fn granted(&self, is_wanted: impl Fn(&Grant) -> bool) -> Vec<GrantRecord> {
         self.core.view(|registry| {
             let granted = registry.grants().filter(|it| !it.is_missing);
             granted
-                .filter(|it| it.grant.as_ref().is_some_and(&is_wanted))
+                .filter(|it| {
+                    it.grant
+                        .as_ref()
+                        .is_some_and(|it| is_wanted(it) && !is_left_to_ranger(registry, it))
+                })
                 .cloned()
                 .collect()
         })
@@ -183,7 +201,7 @@ impl RightsService {
         with_reasons.collect()
     }
 
-    async fn owners_or_warning(&self, object: &Grant) -> (Vec<Grant>, Vec<String>) {
+    pub(super) async fn owners_or_warning(&self, object: &Grant) -> (Vec<Grant>, Vec<String>) {
         let in_catalog = self.catalog_object(object).await;
         let has_owner = matches!(object.kind(), ObjectKind::Table | ObjectKind::Schema);
         let warning = (has_owner && in_catalog.is_none()).then(|| NO_OWNERS.to_owned());
@@ -193,7 +211,11 @@ impl RightsService {
         )
     }
 
-    async fn owned_or_warnings(&self, caller: &Caller, user: &str) -> (Vec<Grant>, Vec<String>) {
+    pub(super) async fn owned_or_warnings(
+        &self,
+        caller: &Caller,
+        user: &str,
+    ) -> (Vec<Grant>, Vec<String>) {
         // A search takes no slot, so it shares the limit of other queries of the catalog.
         let Ok(_permit) = self.core.name_queries.try_acquire() else {
             return (Vec::new(), vec![NO_OWNERS.to_owned()]);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use libra_actors::spark::{Client, SparkError};
 use libra_proto::admin::HandOverResponse;
-use libra_proto::registry::{Grant, GrantChange, NoteWriter, Right, command};
+use libra_proto::registry::{Grant, GrantChange, HandOverPolicies, NoteWriter, Right, command};
 use libra_proto::safety::{self, Safety};
 use libra_proto::sql::quoted;
 use libra_proto::types::{EVERYONE, UserName};
@@ -33,8 +33,8 @@ fn add_row(outcome: &mut HandOverResponse, row: String) {
 }
 
 impl RightsService {
-    /// Gives the schemas, tables and views of `from` to `to`, and also the grants of `OWN`. A second call does what the
-    /// first one has left.
+    /// Gives the schemas, tables and views of `from` to `to`, and also the grants of `OWN` and the authorship of
+    /// policies. A second call does what the first one has left.
     ///
     /// # Errors
     /// When the caller is no administrator, `to` is unknown or disabled, or there is no leader.
@@ -69,6 +69,8 @@ impl RightsService {
             old.iter()
                 .map(|it| format!("the grant OWN ON {}", it.object())),
         );
+        self.hand_over_policies(caller, from, to, &mut outcome)
+            .await;
         let fields = [
             ("from", json!(from)),
             ("to", json!(to)),
@@ -92,6 +94,44 @@ impl RightsService {
             outcome.failures.push(kept);
         }
         Ok(outcome)
+    }
+
+    /// Comes after the tables, because a policy reads other tables with its author's rights.
+    async fn hand_over_policies(
+        &self,
+        caller: &Caller,
+        from: &str,
+        to: &str,
+        outcome: &mut HandOverResponse,
+    ) {
+        let written: Vec<String> = self.core.view(|registry| {
+            let written = registry.policies().filter(|it| it.author == from);
+            written
+                .map(|it| format!("the policy {}", it.label()))
+                .collect()
+        });
+        if written.is_empty() {
+            return;
+        }
+        let change = command::Kind::HandOverPolicies(HandOverPolicies {
+            from: from.to_owned(),
+            to: to.to_owned(),
+        });
+        match self
+            .core
+            .change(&self.core.with_new_deadline(caller), change)
+            .await
+        {
+            Ok(_) => {
+                outcome.objects.extend(written);
+                outcome.warnings.push(format!(
+                    "The policies now read other tables with the rights of {to}. If {to} lacks one, those whom the policy binds are refused"
+                ));
+            }
+            Err(error) => outcome
+                .failures
+                .push(format!("the policies of {from}: {}", error.message)),
+        }
     }
 
     fn check_hand_over(&self, from: &str, to: &str) -> Result<(), ServiceError> {

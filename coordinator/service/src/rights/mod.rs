@@ -1,7 +1,7 @@
-//! Who may do what and why, and the hand-over of all that a user owns. `auth/rights.rs` grants and revokes.
+//! Who may do what and why, policies, and the hand-over of all that a user owns. `auth/rights.rs` grants and revokes.
 
 pub(crate) mod explain;
 pub(crate) mod hand_over;
-mod reasons;
+mod policies;
 pub(crate) mod refusals;
 mod views;

@@ -3,7 +3,7 @@
 use libra_proto::registry::{Grant, ObjectKind, StatementRecord};
 use libra_proto::sql::quoted;
 
-use crate::auth::rights::GrantIndex;
+use crate::auth::rights::{GrantIndex, is_left_to_ranger};
 use crate::{Caller, RightsService};
 
 /// A right that a statement has lacked.
@@ -33,6 +33,7 @@ impl RightsService {
         self.core.view(|registry| {
             let index = GrantIndex::new(registry);
             let grants = registry.grants().filter_map(|it| it.grant.as_ref());
+            let grants = grants.filter(|it| !is_left_to_ranger(registry, it));
             let asked = grants.filter(|it| caller.sees(&it.to) && asks_for(&error.message, it));
             let lacked = asked.map(|grant| LackedRight {
                 is_granted: index.covers(grant, &registry.groups_of(&grant.to)),

@@ -63,8 +63,12 @@ impl SparkOperations {
             known.retain(|id, _| changed.contains_key(id));
         }
         let mut waits_changed = Vec::new();
-        for (id, operation) in changed {
+        for (id, mut operation) in changed {
             let before = known.get(&id).map(|before| &before.operation);
+            // A late task can be reported after the plug-in has forgotten the rest of its operation.
+            if let Some(before) = before.filter(|_| operation.policies.is_empty()) {
+                operation.policies.clone_from(&before.policies);
+            }
             if before.and_then(|it| it.waits_for.as_ref()) != operation.waits_for.as_ref()
                 || before.and_then(|it| it.core_wait.as_ref()) != operation.core_wait.as_ref()
             {

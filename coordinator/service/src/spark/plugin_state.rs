@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use libra_actors::spark::{
-    GrantMessage, PushedPool, PushedRights, PushedState, PushedUser, Revision, StateSource,
+    GrantMessage, PushedPool, PushedRanger, PushedRights, PushedState, PushedUser, Revision,
+    StateSource,
 };
 use libra_proto::registry::{Grant, Members, RightsMode};
 use libra_raft::Handle;
 use libra_raft::registry::Registry;
+use libra_rights::ranger;
 use parking_lot::Mutex;
 
 /// Reads the state from this node's copy of the registry.
@@ -79,14 +81,19 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
         preempt_after_ms: pool.preempt_after_ms,
         scheduling_mode: pool.scheduling_mode(),
     });
-    let mode = registry
-        .settings()
-        .map_or(RightsMode::Off, |settings| settings.rights());
     let granted = registry.grants().filter(|record| !record.is_missing);
     let grants: Vec<&Grant> = granted.filter_map(|record| record.grant.as_ref()).collect();
-    let groups = grants
-        .iter()
-        .filter_map(|grant| grant.to.strip_prefix("group "));
+    let of_policies = registry
+        .policies()
+        .flat_map(|it| it.to.iter().chain(&it.except));
+    let named = grants.iter().map(|it| &it.to).chain(of_policies);
+    let of_ranger = registry
+        .ranger_copy()
+        .into_iter()
+        .flat_map(ranger::documents);
+    let groups = named
+        .filter_map(|it| it.strip_prefix("group "))
+        .chain(of_ranger.flat_map(|it| &it.groups).map(String::as_str));
     let users = registry.users().map(|user| PushedUser {
         is_disabled: user.is_disabled(),
         name: user.user.clone(),
@@ -98,7 +105,7 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
         registry_id: registry.registry_id().map(str::to_owned),
         pools: pools.collect(),
         rights: PushedRights {
-            mode: match mode {
+            mode: match registry.rights_mode() {
                 RightsMode::Unspecified | RightsMode::Off => "OFF",
                 RightsMode::Report => "REPORT",
                 RightsMode::On => libra_actors::spark::RIGHTS_ON,
@@ -106,6 +113,22 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
             groups: groups.map(str::to_owned).collect(),
             grants: grants.into_iter().map(GrantMessage::from).collect(),
             users: users.collect(),
+            policies: registry.policies().cloned().map(Into::into).collect(),
+            ranger: ranger_of(registry),
         },
     }
+}
+
+fn ranger_of(registry: &Registry) -> Option<PushedRanger> {
+    let service = registry.ranger()?.service.clone();
+    let (policies, roles, tags) = match registry.ranger_copy().and_then(ranger::texts) {
+        Some((policies, roles, tags)) => (Some(policies), Some(roles), tags),
+        None => Default::default(),
+    };
+    Some(PushedRanger {
+        service,
+        policies,
+        roles,
+        tags,
+    })
 }

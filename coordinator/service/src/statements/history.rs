@@ -293,6 +293,7 @@ fn add_running_uses(
 
 fn past(record: StatementRecord) -> StatementSnapshot {
     StatementSnapshot {
+        policies: record.policies.clone(),
         owner: NodeId(record.ended_on_node),
         usage: record.usage,
         record: Arc::new(record),

@@ -16,6 +16,8 @@ pub struct MeasuredUsage {
     pub usage: Usage,
     /// Whether tasks of the statement still run. They can outlive the statement.
     pub has_tasks: bool,
+    /// Whether a policy has applied. Then `usage` has only times.
+    pub is_bound: bool,
 }
 
 /// What each sum of usage belongs to.
@@ -47,7 +49,7 @@ impl StatementService {
     /// plug-in.
     pub(crate) fn measured_usage(&self, server: &str, operation_id: &str) -> Option<MeasuredUsage> {
         let operation = self.servers.spark_operation(server, operation_id)?;
-        let measured = MeasuredUsage {
+        let mut measured = MeasuredUsage {
             usage: Usage {
                 core_ms: operation.core_ms,
                 read_bytes: operation.read_bytes,
@@ -62,11 +64,16 @@ impl StatementService {
                 ..Usage::default()
             },
             has_tasks: operation.running_tasks > 0,
+            is_bound: !operation.policies.is_empty(),
         };
+        if measured.is_bound {
+            measured.usage = measured.usage.only_times();
+        }
         let uses_tables = !(operation.reads.is_empty() && operation.writes.is_empty());
         (measured.has_tasks
             || measured.usage != Usage::default()
             || uses_tables
+            || measured.is_bound
             || !operation.streams.is_empty())
         .then_some(measured)
     }

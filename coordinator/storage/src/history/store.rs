@@ -433,6 +433,7 @@ fn add_usage(
         usage_at_ms: statement.usage_at_ms,
         reads: statement.reads.clone(),
         writes: statement.writes.clone(),
+        policies: statement.policies.clone(),
         streams: statement.streams.clone(),
         lineage_number: statement.lineage_number,
         ..record

@@ -269,7 +269,7 @@ impl Additions {
             // Skips the sums by tag, because they count the same statements again.
             let pools = sums.iter().filter(|([_, _, tag], _)| tag.is_empty());
             let (statements, tasks) = pools.fold((0, 0), |total, (_, (statements, usage))| {
-                (total.0 + statements, total.1 + usage.tasks)
+                (total.0 + statements, total.1 + work_of(usage))
             });
             if count.execute(params![day, statements, tasks])? == 0 {
                 continue;
@@ -357,6 +357,11 @@ pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDa
     Ok(UsageDay { day, sums })
 }
 
+/// What `counted_days` has as `tasks`. Core time counts too, because a statement that a policy binds has no tasks.
+fn work_of(usage: &Usage) -> u64 {
+    usage.tasks + usage.core_ms
+}
+
 /// Takes the sums of a day from another node, if that node has counted more.
 pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqlite::Result<()> {
     let day = copy.day;
@@ -364,7 +369,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
     let pools = copy.sums.iter().filter(|sum| sum.tag.is_empty());
     let theirs = pools.fold((0, 0), |(statements, tasks), sum| {
         let usage = sum.usage.unwrap_or_default();
-        (statements + sum.statements, tasks + usage.tasks)
+        (statements + sum.statements, tasks + work_of(&usage))
     });
     let ours = "SELECT statements, tasks FROM counted_days WHERE day = ?1";
     let ours = transaction.query_row(ours, [day], |row| Ok((row.get(0)?, row.get(1)?)));

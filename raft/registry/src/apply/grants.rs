@@ -2,7 +2,9 @@
 
 use libra_proto::events::{GrantsChanged, event};
 use libra_proto::registry::{ChangeGrants, Grant, GrantChange, GrantRecord, Right};
+use libra_proto::types::RANGER_DECIDES;
 
+use super::policies::conflict;
 use super::{Outcome, Step, done, malformed};
 
 /// Maximum number of missing rights that are kept.
@@ -16,6 +18,15 @@ impl Step<'_> {
             return Err(malformed("grants"));
         }
         let change = command.change();
+        let is_of_ranger = |it: &Grant| it.right().is_left_to_ranger();
+        if change == GrantChange::Grant
+            && self.registry.ranger().is_some()
+            && command.grants.iter().any(is_of_ranger)
+        {
+            return Err(conflict(format!(
+                "{RANGER_DECIDES}. Add a policy in Ranger. Libra itself grants only CODE and PATH"
+            )));
+        }
         let mut changed: Vec<String> = Vec::new();
         let missing = self.registry.grants().filter(|it| it.is_missing).count();
         for grant in &command.grants {

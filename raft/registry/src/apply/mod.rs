@@ -19,7 +19,9 @@ mod locks;
 mod moves;
 mod nodes;
 mod parking;
+mod policies;
 mod pools;
+mod ranger;
 mod replicas;
 mod requests;
 mod restore;
@@ -239,6 +241,9 @@ impl Step<'_> {
             Kind::UpdateOperation(command) => self.update_operation(command),
             Kind::RecordUsage(command) => self.record_usage(command),
             Kind::ChangeGrants(command) => self.change_grants(command),
+            Kind::ChangePolicy(command) => self.change_policy(command),
+            Kind::HandOverPolicies(command) => self.hand_over_policies(command),
+            Kind::NoteRangerPoll(command) => Ok(self.note_ranger_poll(command)),
             Kind::NoteSessionState(command) => self.note_session_state(command),
             Kind::NoteAnswer(command) => self.note_answer(command),
             Kind::SubmitBatch(command) => self.submit_batch(command),

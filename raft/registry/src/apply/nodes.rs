@@ -41,7 +41,9 @@ impl Step<'_> {
             self.emit_node_state(node.node_id, before, node.state());
         }
         let node_id = node.node_id;
+        let ranger = self.registry.ranger().cloned();
         self.put_node(node);
+        self.follow_ranger_source(ranger);
         self.ensure_registry_id();
         if has_new_boot {
             self.disconnect_clients(node_id);
@@ -96,12 +98,14 @@ impl Step<'_> {
     /// new copies on other nodes.
     pub(super) fn remove_node(&mut self, command: &RemoveNode) -> Outcome {
         let node_id = command.node_id;
+        let ranger = self.registry.ranger().cloned();
         let nodes = &mut self.registry.records.nodes;
         let changed = nodes.remove(&node_id).is_some();
         if changed {
             self.settings_changed();
             self.disconnect_clients(node_id);
             self.emit(event::Kind::NodeRemoved(NodeRemoved { node_id }));
+            self.follow_ranger_source(ranger);
             self.reassign_sessions(&[]);
         }
         Ok(done(changed))

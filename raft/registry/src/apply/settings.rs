@@ -27,6 +27,7 @@ impl Step<'_> {
                 present,
             ));
         }
+        self.check_rights_mode(wanted.rights())?;
         let settings = Settings {
             version: present.saturating_add(1),
             ..wanted

@@ -29,6 +29,7 @@ impl Step<'_> {
             (usage.reused_results, usage.saved_core_ms) =
                 (1, source.usage.unwrap_or_default().core_ms);
             statement.reads.clone_from(&source.reads);
+            statement.policies.clone_from(&source.policies);
             statement.usage_at_ms = self.now;
             if !statement.reads.is_empty() {
                 statement.lineage_number = self.next_lineage_number();

@@ -1,6 +1,6 @@
 //! Records what statements have consumed, and the progress of their streaming queries.
 
-use libra_proto::registry::{RecordUsage, StatementState};
+use libra_proto::registry::{RecordUsage, StatementState, Usage};
 use libra_proto::types::JobId;
 
 use super::{Outcome, Step, done};
@@ -29,6 +29,15 @@ impl Step<'_> {
             let id = statement.session_id.clone();
             let mut usage = entry.usage;
             let mut reads = entry.reads.clone();
+            // A later report may lack them, for example after a restart of Spark.
+            let mut policies = statement.policies.clone();
+            policies.extend(
+                entry
+                    .policies
+                    .iter()
+                    .filter(|it| !statement.policies.contains(it))
+                    .cloned(),
+            );
             if let Some(source) = self.registry.result_source(statement) {
                 let usage = usage.get_or_insert_default();
                 usage.reused_results = 1;
@@ -37,10 +46,17 @@ impl Step<'_> {
                     // Spark forgets a skipped query while it waits for a long one. Both read the same tables.
                     reads.clone_from(&source.reads);
                 }
+                if policies.is_empty() {
+                    policies.clone_from(&source.policies);
+                }
+            }
+            if !policies.is_empty() {
+                usage = usage.map(Usage::only_times);
             }
             self.registry.update_statement(job, |statement| {
                 statement.usage = usage;
                 statement.reads = reads;
+                statement.policies = policies;
                 statement.writes.clone_from(&entry.writes);
                 statement.streams.clone_from(&entry.streams);
                 if entry.is_interim {

@@ -20,6 +20,7 @@ mod moves;
 mod nodes;
 mod nodes_bench;
 mod pauses;
+mod policies;
 mod pool_limits;
 mod pools;
 mod random;

@@ -7,7 +7,7 @@ use libra_proto::sql::{is_query, only_reads};
 use libra_proto::types::JobId;
 
 use super::bench::*;
-use super::{batches, server_groups};
+use super::{batches, policies, server_groups};
 use crate::Registry;
 use crate::revive::{Plan, revive};
 
@@ -343,6 +343,44 @@ fn attacks_25_and_27_revisions_outlast_a_snapshot_but_shortcuts_no_restore() {
     for hits in [false, true] {
         bench.registry = Registry::restore(bench.records()).unwrap();
         assert_eq!(bench.hits(), hits);
+    }
+}
+
+#[test]
+fn each_change_of_a_policy_or_of_rangers_copy_ends_shortcuts() {
+    let mut bench = bench();
+    bench.change_settings(|it| it.set_rights(RightsMode::On));
+    let filter = policies::filter("eu");
+    for change in [
+        policies::change(PolicyAction::Create, &filter),
+        policies::hand_over(),
+        policies::change(PolicyAction::Drop, &filter),
+        policies::node_with_ranger(2, Some("hive")),
+        policies::poll("hive", 0, Some(7), ""),
+    ] {
+        bench.hits();
+        assert!(bench.hits());
+        assert!(bench.changed(change));
+        assert!(!bench.hits());
+    }
+    let known_at_ms = bench.registry.ranger_copy().unwrap().stored_at_ms;
+    assert!(bench.changed(policies::poll("hive", known_at_ms, None, "")));
+    assert!(bench.hits(), "a poll without news");
+}
+
+#[test]
+fn a_hit_has_the_policies_of_its_source() {
+    let mut bench = bench();
+    let usage = |job, policies: &[&str]| StatementUsage {
+        job,
+        policies: policies.iter().map(|it| (*it).to_owned()).collect(),
+        ..StatementUsage::default()
+    };
+    let statements = vec![usage(1, &["eu on t"]), usage(2, &[])];
+    bench.done(Kind::RecordUsage(RecordUsage { statements }));
+    assert!(bench.hits());
+    for job in [2, 3] {
+        assert_eq!(bench.statement(job).policies, ["eu on t"], "job {job}");
     }
 }
 

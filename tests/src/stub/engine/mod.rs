@@ -93,6 +93,8 @@ pub struct Engine {
     ledger: Ledger,
     /// What Libra has pushed to its plug-in; null = nothing.
     pushed_state: Value,
+    /// The answer to the last request for a grant, until a test takes it.
+    grant_answer: Value,
 }
 
 impl Engine {
@@ -115,6 +117,7 @@ impl Engine {
             effects: Vec::new(),
             ledger: Ledger::default(),
             pushed_state: Value::Null,
+            grant_answer: Value::Null,
         };
         engine.schedule_maintenance(0);
         engine

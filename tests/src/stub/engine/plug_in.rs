@@ -56,10 +56,20 @@ impl Engine {
             "profile" => Some(self.plans_of(argument.as_str()?)),
             "open-session" if self.settings.keeps_state => Some(self.open_state(argument)),
             "session-changes" => self.state_changes(argument),
-            "push-state" if self.is_behind(argument["revision"].as_str()?) => {
-                self.pushed_state = argument.clone();
-                // A result would tell Libra that the stub checks rights.
-                None
+            "push-state" => {
+                if self.is_behind(argument["revision"].as_str()?) {
+                    self.pushed_state = argument.clone();
+                }
+                // A result tells Libra that the stub checks rights.
+                let revision = &self.pushed_state["revision"];
+                self.settings.has_rights.then(|| revision.clone())
+            }
+            "next-grant-request" if self.settings.has_rights => {
+                Some(json!(self.settings.grant_request))
+            }
+            "answer-grant" => {
+                (self.settings.grant_request, self.grant_answer) = (None, argument.clone());
+                Some(Value::Null)
             }
             _ => None,
         }
@@ -96,6 +106,11 @@ impl Engine {
     pub fn is_behind(&self, revision: &str) -> bool {
         let own = self.pushed_state["revision"].as_str().unwrap_or_default();
         self.settings.operations.is_some() && numbers(own) < numbers(revision)
+    }
+
+    /// Libra's answer to the last request for a grant; null if there is none, or if it was taken before.
+    pub fn take_grant_answer(&mut self) -> Value {
+        self.grant_answer.take()
     }
 
     /// The state that Libra has pushed; null if there is none.

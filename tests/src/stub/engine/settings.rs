@@ -92,6 +92,10 @@ pub struct Settings {
     /// What Libra's plug-in reports about all operations. `None` = it does not know them, and runs statements without a
     /// pushed state.
     pub operations: Option<Value>,
+    /// Whether the plug-in confirms a pushed state, and has requests for grants. The stub still checks no right.
+    pub has_rights: bool,
+    /// What the plug-in hands out until Libra answers it.
+    pub grant_request: Option<Value>,
     /// Whether the SparkContext has stopped although the process is still listening.
     pub context_stopped: bool,
     /// Whether the server answers as Spark 3.5 does: without the server-side ids of its sessions.
@@ -129,6 +133,8 @@ impl Default for Settings {
             ignores_interrupts: false,
             plans: json!({"plans": [[]], "stages": [], "coreWaitMs": 0}),
             operations: None,
+            has_rights: false,
+            grant_request: None,
             context_stopped: false,
             is_spark_3: false,
             tables: vec!["mydata".into(), "large_table".into()],

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Lake, Libra, LibraBuilder, SparkBuilder, run_users, tokens_of_users};
 use libra_tests::scenarios::lake::{cancel_inserts, recover_commits};
+use libra_tests::scenarios::policies;
 
 use crate::rights::{ADMIN_TOKEN, with_logins};
 
@@ -28,13 +29,15 @@ async fn start_with_rights(node: LibraBuilder) -> Result<(Libra, String)> {
 }
 
 #[tokio::test]
-async fn real_delta_and_iceberg_on_s3a_have_rights_exact_cancels_and_recovered_commits()
+async fn real_delta_and_iceberg_on_s3a_have_rights_policies_exact_cancels_and_recovered_commits()
 -> Result<()> {
     let lake = Lake::start().await?;
-    let mut spark = quick_spark(&lake).start().await?;
+    let mut spark = policies::with_ranger(quick_spark(&lake))?.start().await?;
     let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
     run_users("real/lake/rights.py", &node, &[&tokens, "short"]).await?;
+    policies::check_briefly(&node, &tokens, &["parquet", "delta", "iceberg"]).await?;
     drop(node);
+    policies::check_ranger(&spark, true).await?;
     let without_logins = Libra::on(&spark.address()).start().await?;
     let tables = cancel_inserts(&lake, &without_logins).await?;
     // Last, so that the new process of Spark need not warm up.

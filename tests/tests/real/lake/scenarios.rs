@@ -51,3 +51,8 @@ async fn long_real_a_server_is_replaced_during_long_writes_to_delta() -> Result<
 async fn long_real_a_stream_into_delta_has_each_row_once_after_restarts() -> Result<()> {
     passes("restarts", seed()).await
 }
+
+#[tokio::test]
+async fn long_real_policies_hold_on_delta_and_iceberg_and_with_ranger() -> Result<()> {
+    passes("policies --lake", seed()).await
+}

@@ -3,11 +3,14 @@
 //! The scripts get the arguments that `libra_kit.users` describes.
 
 use anyhow::{Context, Result, ensure};
+use libra_tests::dice::seed;
 use libra_tests::harness::{
     Cluster, Libra, LibraBuilder, Profile, SharedSpark, SparkServer, Yarn, libra, run_users,
     tokens_of_users, until_some,
 };
 use libra_tests::scene::{NOWHERE, TIME_LIMIT};
+
+use crate::compare::passes;
 
 pub(crate) const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
 
@@ -257,4 +260,14 @@ async fn long_real_each_user_has_a_server_and_reaches_no_other() -> Result<()> {
         .set("spark.server-groups.default.max", 2);
     run_with_logins(node, "real/rights/server_per_user.py", &[]).await?;
     Ok(())
+}
+
+#[tokio::test]
+async fn long_real_policies_hold_on_parquet_orc_and_hives_reader() -> Result<()> {
+    passes("policies --only cases,generator", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_hidden_rows_leak_without_the_barrier() -> Result<()> {
+    passes("policies --without-barrier", seed()).await
 }

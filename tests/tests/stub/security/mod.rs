@@ -2,8 +2,10 @@
 
 mod ldap;
 mod lost_quorum;
+mod policies;
 mod ports;
 mod proxies;
+mod ranger;
 mod restarts;
 mod thrift;
 mod users;

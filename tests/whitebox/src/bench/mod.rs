@@ -9,6 +9,7 @@ pub mod console;
 mod dashboard;
 pub mod failover;
 pub mod history;
+pub mod policies;
 pub mod report;
 pub mod reserves;
 pub mod reuse;

@@ -10,7 +10,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
-use libra_whitebox::bench::{cluster, console, failover, history, reserves, reuse, start, thrift};
+use libra_whitebox::bench::{
+    cluster, console, failover, history, policies, reserves, reuse, start, thrift,
+};
 use tokio::runtime::Runtime;
 
 /// Measures Libra.
@@ -31,6 +33,8 @@ enum Benchmark {
     Agents(reserves::Options),
     /// A dashboard with and without shortcuts, and on Spark's Thrift Server.
     Reuse(reuse::Options),
+    /// TPC-H under a row filter and two masks, beside a view.
+    Policies(policies::Options),
     /// Hive's JDBC driver on Libra and on Spark's Thrift Server. Needs SPARK_HOME and Maven.
     Thrift,
     /// From the launch of a Spark server to its first answer, with and without the class archive.
@@ -66,6 +70,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Failover(options) => failover::run(options).boxed_local(),
         Benchmark::Thrift => thrift::run().boxed_local(),
         Benchmark::Reuse(options) => reuse::run(options).boxed_local(),
+        Benchmark::Policies(options) => policies::run(options).boxed_local(),
         Benchmark::Agents(options) => reserves::run_beside_agents(options).boxed_local(),
         Benchmark::Reserves(options) => reserves::run(options).boxed_local(),
         Benchmark::Console(options) => console::run(options).boxed_local(),

@@ -186,6 +186,7 @@ mod tests {
         let end = "\
 settings  ok
 limits    ok
+policies  ok
 lineage   ok
 
 problem  node 3: its disk is full

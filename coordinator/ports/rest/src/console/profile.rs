@@ -102,7 +102,7 @@ fn rows(step: &PlanStep, profile: &Profile, is_slowest: bool) -> Markup {
                     td.number { @if let Some(rows) = operator.rows { (readable_count(rows)) } }
                     @if index == 0 {
                         @let height = step.operators.len();
-                        td.number rowspan=(height) { (duration(step.time_ms)) }
+                        td.number rowspan=(height) { @if !profile.stages.is_empty() { (duration(step.time_ms)) } }
                         td.share rowspan=(height) { (bar(&format!("{share:.0} %"), &[(colour, share)], &[])) }
                         (tasks(longest, height))
                     }

@@ -115,7 +115,8 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         }
         @if let Some(reason) = &view.not_reused { p.muted #reuse { "Not reused: " (reason) "." } }
         @if let Some(reason) = &view.no_shortcut { p.muted #shortcut { "No shortcut: " (reason) "." } }
-        @if let Some(usage) = &statement.usage { (consumed(usage)) }
+        @if !statement.policies.is_empty() { (policies(&statement)) }
+        @else if let Some(usage) = &statement.usage { (consumed(usage)) }
         (tables(&statement.record))
         (about(&visit, &statement).await)
     };
@@ -142,6 +143,25 @@ fn sender(record: &StatementRecord) -> Markup {
         known.push(("Tags", tags(&record.tags)));
     }
     html! { div.about.sender { (facts(&known)) } }
+}
+
+/// Names the policies that applied, and shows what may be known of the usage.
+fn policies(statement: &StatementSnapshot) -> Markup {
+    let mut known = vec![(
+        "Applied",
+        html! { @for policy in &statement.policies { div { code { (policy) } } } },
+    )];
+    if let Some(usage) = &statement.usage {
+        known.push(("Core time", html! { (duration(usage.core_ms)) }));
+        known.push(("Waited for cores", html! { (duration(usage.core_wait_ms)) }));
+    }
+    html! {
+        section.about #policies {
+            h2 { "Policies" }
+            (facts(&known))
+            p.muted { "Libra keeps no counts of this statement's bytes, tasks and steps, because they would tell about hidden rows." }
+        }
+    }
 }
 
 /// Lists the tables that the statement has used.

@@ -3,6 +3,7 @@
 use axum::response::Response;
 use http::Uri;
 use libra_proto::registry::{Grant, ObjectKind};
+use libra_proto::types::RANGER_DECIDES;
 use libra_service::{ObjectRights, StatementFilter};
 use libra_storage::history::TableUser;
 use maud::{Markup, html};
@@ -46,8 +47,13 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         h1 data-final { (name) }
         (unless_enforced(&visit))
         (owners(&rights))
-        (readers(&rights, &uri, user.trim(), &listing))
-        (grants_on(&rights, visit.is_admin()))
+        @if rights.has_ranger {
+            p.waiting #ranger { (RANGER_DECIDES) ". Look there for who may read it, and for its row filters and masks." }
+        } @else {
+            (readers(&rights, &uri, user.trim(), &listing))
+            (grants_on(&rights, visit.is_admin()))
+        }
+        @if !rights.policies.is_empty() { (policies(&rights)) }
         @if let Some(users) = users { (history(&name, &users, caller.may_observe().is_ok())) }
         @if !batches.is_empty() { section { h2 { "The latest batches that have used it" } (super::batches::table(&batches)) } }
     };
@@ -138,6 +144,34 @@ fn grants_on(rights: &ObjectRights, is_admin: bool) -> Markup {
             }
         }
         @if rights.may_manage { section { (new_grant(Some(&rights.object), &back)) } }
+    }
+}
+
+fn policies(rights: &ObjectRights) -> Markup {
+    let is_table = rights.object.kind() == ObjectKind::Table;
+    html! {
+        section #policies {
+            h2 { @if rights.is_complete { "Policies " } @else { "Policies that concern you " } span.muted { (rights.policies.len()) } }
+            table.stacked {
+                (head(&[("Name", ""), ("Rule", ""), ("Binds", ""), ("Except", ""), ("Author", "")]))
+                tbody { @for policy in rights.policies.iter().take(PAGE_ROWS) { tr {
+                    td data-label="Name" { span {
+                        (policy.name) @if !is_table { " on " a href=(table_path(&policy.table)) { (policy.table) } }
+                    } }
+                    td data-label="Rule" { span {
+                        (policy.kind.replace('_', " ")) " " (policy.columns.join(", "))
+                        @if !policy.expression.is_empty() { " " code { (policy.expression) } }
+                    } }
+                    td data-label="Binds" { (policy.to.join(", ")) }
+                    td data-label="Except" { (policy.except.join(", ")) }
+                    td data-label="Author" { (policy.author) }
+                } } }
+            }
+            p.muted {
+                @if rights.policies.len() > PAGE_ROWS { "These are the first " (PAGE_ROWS) ". SHOW POLICIES lists all. " }
+                "Owners and administrators are free. CODE, and PATH on the table's files, get around policies."
+            }
+        }
     }
 }
 

@@ -37,6 +37,7 @@ fn failed(code: &str) -> StatementSnapshot {
         waiting_for: None,
         is_spark_busy: false,
         usage: None,
+        policies: Vec::new(),
         is_past: false,
         reused_result: None,
     }

@@ -83,6 +83,7 @@ pub(crate) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(groups::add, groups::remove))
         .routes(routes!(rights::list, rights::grant, rights::revoke))
         .routes(routes!(rights::reasons))
+        .routes(routes!(rights::policies))
         .routes(routes!(settings::list, settings::change))
         .routes(routes!(cluster::get))
         .routes(routes!(me::get))

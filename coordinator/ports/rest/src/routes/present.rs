@@ -66,6 +66,7 @@ fn with_summary(
         .map(|job| job.to_string());
     view.spark_busy = snapshot.is_spark_busy.then_some(true);
     view.usage = snapshot.usage.map(Usage::from);
+    view.policies.clone_from(&snapshot.policies);
     view.result = summary.map(|summary| StatementResult {
         schema: columns(&summary.schema),
         row_count: summary.row_count,

@@ -1,10 +1,10 @@
-//! `/rights`: who may do what with tables in Spark.
+//! `/rights` and `/policies`: who may do what with tables in Spark.
 
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode};
-use libra_api::{Granted, RightRequest, RightsOfUser};
+use libra_api::{Granted, PolicyList, RightRequest, RightsOfUser};
 use libra_proto::admin::ListGrantsResponse;
 use libra_proto::registry::GrantChange;
 use libra_proto::types::Naming;
@@ -77,6 +77,26 @@ pub(crate) async fn reasons(State(api): State<Api>, head: Head) -> Result<Respon
             .await?,
     )
     .into_response())
+}
+
+/// Lists row filters, column masks and hidden columns. Users see those that name them, that they have written, or whose
+/// table they own. The SQL statements `CREATE POLICY` and `DROP POLICY` change them.
+#[utoipa::path(get, path = "/api/v1/policies", operation_id = "listPolicies", tag = "rights",
+    params(
+        ("table" = Option<String>, Query, example = "spark_catalog.hr.pay", description =
+            "Only the policies of this table, or of the tables in this schema or catalog"),
+        ("user" = Option<String>, Query, example = "bob", description =
+            "Only those that bind this user. Admins and viewers may ask about all users, and owners for their table"),
+    ),
+    responses((status = 200, description = "The policies", body = PolicyList)))]
+pub(crate) async fn policies(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
+    let names = ["table", "user"];
+    let query = head.query(&names);
+    let [table, user] = names.map(|name| query.text(name).filter(|it| !it.is_empty()));
+    query.finish()?;
+    let (rights, caller) = (&api.services().rights, head.caller(&api));
+    let list = rights.policies(&caller, table.as_deref(), user.as_deref());
+    Ok(Json(list.await?).into_response())
 }
 
 /// Grants a right. Statements that are submitted after the answer have it.

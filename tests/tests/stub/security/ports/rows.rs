@@ -133,6 +133,8 @@ fn rest(world: &World) -> Vec<Row> {
         ("DELETE /api/v1/groups/{group=g}/members/{user=alice}", "", ADMINISTER),
         ("GET /api/v1/rights", "", KNOWN),
         ("GET /api/v1/rights/reasons?user=x", "", OBSERVE),
+        ("GET /api/v1/policies", "", KNOWN),
+        ("GET /api/v1/policies?user=x", "", OBSERVE),
         ("POST /api/v1/rights", rights, ADMINISTER),
         ("DELETE /api/v1/rights", rights, ADMINISTER),
         ("GET /api/v1/settings", "", OBSERVE),

@@ -51,6 +51,7 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
       StreamWatcher.install(
           hooks,
           (plan, session) -> recordTables(plan, session, true),
+          (plan, session) -> {},
           (operation, progress) -> BatchListener.recordStream(progress));
       LibraExtensions.installForBatch(hooks, context.get());
     }

@@ -23,6 +23,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequestContext;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.pipelines.PipelineRuns;
+import org.libra.spark.policies.RedactingServerCall;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.RightsCheck;
@@ -131,8 +132,9 @@ final class ConnectInterceptor implements ServerInterceptor {
     String pool = headers.get(Protocol.POOL_HEADER);
     String user = headers.get(Protocol.USER_HEADER);
     boolean cancelJobs = headers.containsKey(Protocol.CANCEL_JOBS_ONLY_HEADER);
+    RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(call);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
-        new IgnoreCommitProtocolSetting.WarningServerCall<>(call);
+        new IgnoreCommitProtocolSetting.WarningServerCall<>(redactingCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private ExecutePlanRequest execution;
       private RunningStreams.Stream stream;
@@ -146,6 +148,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           return;
         }
         VisibleChanges.onRequest(message);
+        redactingCall.onRequest(message);
         RequestContext.clearThread();
         if (user == null && pool == null && caller == Caller.ANONYMOUS) {
           stream = RunningStreams.ofRequest(message).orElse(null);

@@ -8,6 +8,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.libra.spark.administration.GrantStatements;
+import org.libra.spark.administration.PolicyStatements;
 import org.libra.spark.common.Hooks;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
@@ -15,13 +16,14 @@ import org.libra.spark.compat.SparkVersion;
 import org.libra.spark.formats.DeltaCommits;
 import org.libra.spark.formats.IcebergCommits;
 import org.libra.spark.metadata.JdbcMetadata;
+import org.libra.spark.nodes.InlineCurrentUser;
+import org.libra.spark.policies.ApplyPolicies;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CheckFileQueryRights;
 import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.CheckReaderOptions;
 import org.libra.spark.rights.CheckTableFormatRights;
 import org.libra.spark.rights.FilterTableLists;
-import org.libra.spark.rights.InlineCurrentUser;
 import org.libra.spark.rights.KeepOwnerOnReplace;
 import org.libra.spark.rights.RecordSchemaOwner;
 import org.libra.spark.rights.RecordUserInTableFormats;
@@ -93,13 +95,18 @@ final class LibraExtensions {
     hooks.beforeAnalysis(RequireLiveCaller::new);
     hooks.beforeExecution(RequireLiveCaller::new);
     hooks.wrapParser(GrantStatements::wrapParser);
+    hooks.wrapParser(PolicyStatements::wrapParser);
     hooks.wrapParser(JdbcMetadata::wrapParser);
     hooks.wrapParser((parser, session) -> MetricViews.wrapParser(parser));
     extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session).forSpark());
     hooks.checkAnalysis(RightsCheck::checkAnalyzedPlan);
     // After the check of rights, so that nobody can lock or probe a checkpoint without a right on
     // it.
-    StreamWatcher.install(hooks, RightsCheck::recordStream, OperationTracker::recordStream);
+    StreamWatcher.install(
+        hooks,
+        RightsCheck::recordStream,
+        RightsCheck::checkAnalyzedPlan,
+        OperationTracker::recordStream);
     hooks.beforeAnalysis(CheckProcedureRights::new);
     hooks.beforeAnalysis(CheckTableFormatRights::new);
     hooks.beforeAnalysis(session -> new CheckFileQueryRights());
@@ -107,6 +114,9 @@ final class LibraExtensions {
     hooks.afterAnalysis(session -> new RecordSchemaOwner());
     hooks.afterAnalysis(FilterTableLists::new);
     hooks.beforeExecution(RightsCheck::new);
+    // After the check of rights, which must not see the policies' own tables. Before the refresh of
+    // file lists and the result key, which must see them.
+    ApplyPolicies.install(hooks);
     if (SparkVersion.runtimeVersion().startsWith("4.1.")) {
       hooks.afterOptimization(RightsCheck::checkTimeTravelSubquery);
     }

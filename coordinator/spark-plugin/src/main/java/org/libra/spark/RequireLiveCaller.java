@@ -7,7 +7,6 @@ import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequestContext;
-import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.streams.RunningStreams;
 
 /**
@@ -25,7 +24,7 @@ record RequireLiveCaller(SparkSession session) implements PlanRule {
       RequestContext.clearThread();
       // Table formats also maintain their logs in the background, after the statement has ended.
       if (Grants.current().mode == Grants.Mode.ON && !CallStack.isInDeltaOrIceberg()) {
-        throw RightsCheck.denied(
+        throw Errors.permissionDenied(
             "The thread \"%s\" belongs to no running statement, so its query has no user."
                     .formatted(Thread.currentThread().getName())
                 + " Run the query on the thread that Spark has called.");

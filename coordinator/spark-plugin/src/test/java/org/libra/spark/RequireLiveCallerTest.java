@@ -97,7 +97,7 @@ class RequireLiveCallerTest {
 
   @Test
   void anUnknownPoolIsRefusedThoughItsFirstRequestStillRuns() {
-    Grants.update(new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of()));
+    Grants.update(new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), null));
     String outcome =
         as(
             "ann",

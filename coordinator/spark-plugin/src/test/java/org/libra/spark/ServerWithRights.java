@@ -21,6 +21,7 @@ final class ServerWithRights implements AutoCloseable {
 
   private final SparkSession first;
   private final List<GrantMessages.Grant> grants = new ArrayList<>();
+  private final List<GrantMessages.Policy> policies = new ArrayList<>();
   private String mode = "ON";
 
   /** A session of one user. */
@@ -48,7 +49,7 @@ final class ServerWithRights implements AutoCloseable {
 
     <T> T as(Supplier<T> action) {
       Caller caller =
-          Caller.of(user, new CallerInfo(List.of(), user.equals("admin"), false, false));
+          Caller.of(user, new CallerInfo(List.of(), true, user.equals("admin"), false, false));
       List<T> result = new ArrayList<>();
       new RequestContext(caller, user, Map.of()).serve(() -> result.add(action.get()));
       return result.get(0);
@@ -79,6 +80,21 @@ final class ServerWithRights implements AutoCloseable {
     push();
   }
 
+  /** Adds a policy of the administrator that binds everyone. An empty column means a row filter. */
+  void addPolicy(String table, String column, String expression) {
+    policies.add(
+        new GrantMessages.Policy(
+            List.of(("spark_catalog." + table).split("\\.")),
+            "p" + policies.size(),
+            column.isEmpty() ? "ROW_FILTER" : "COLUMN_MASK",
+            column.isEmpty() ? List.of() : List.of(column),
+            expression,
+            List.of("everyone"),
+            List.of(),
+            "admin"));
+    push();
+  }
+
   /** Runs an action in another mode: {@code OFF} or {@code REPORT}. */
   <T> T inMode(String other, Supplier<T> action) {
     mode = other;
@@ -93,7 +109,7 @@ final class ServerWithRights implements AutoCloseable {
 
   private void push() {
     var admin = new PoolsAndRightsUpdate.User("admin", List.of(), true, false);
-    Grants.update(new PoolsAndRightsUpdate.Rights(mode, grants, List.of(admin)));
+    Grants.update(new PoolsAndRightsUpdate.Rights(mode, grants, List.of(admin), policies, null));
   }
 
   @Override

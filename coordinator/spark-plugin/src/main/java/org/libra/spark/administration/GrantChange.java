@@ -62,14 +62,8 @@ record GrantChange(
             grants,
             users,
             rights.isEmpty(),
-            CatalogLookupResult.lookUp(object, session).toMessage());
-    try {
-      return GrantRequest.send(request).stream()
-          .map(warning -> "Warning: " + warning)
-          .toArray(String[]::new);
-    } catch (InterruptedException cancelled) {
-      throw new IllegalStateException(
-          "the statement was cancelled; see SHOW GRANTS for its effect", cancelled);
-    }
+            CatalogLookupResult.lookUp(object, session).toMessage(),
+            null);
+    return GrantRequest.execute(request, "SHOW GRANTS");
   }
 }

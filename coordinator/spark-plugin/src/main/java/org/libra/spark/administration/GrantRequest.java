@@ -12,7 +12,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
- * A GRANT or REVOKE that waits until Libra has committed it.
+ * A GRANT, a REVOKE or a change of a policy that waits until Libra has committed it.
  *
  * <p>Spark cannot call Libra. So the lead coordinator polls each server for requests, commits them,
  * and answers. The leader can die before it answers, so an unanswered request is handed out again.
@@ -45,6 +45,20 @@ public final class GrantRequest {
 
   private GrantRequest(GrantMessages.Request message) {
     this.message = message;
+  }
+
+  /**
+   * Like {@link #send}, but returns the rows of the statement's result.
+   *
+   * @param listing the statement that shows whether a cancelled request had an effect
+   */
+  static String[] execute(GrantMessages.Request message, String listing) {
+    try {
+      return send(message).stream().map(warning -> "Warning: " + warning).toArray(String[]::new);
+    } catch (InterruptedException cancelled) {
+      throw new IllegalStateException(
+          "the statement was cancelled; see " + listing + " for its effect", cancelled);
+    }
   }
 
   /**

@@ -59,7 +59,7 @@ final class OwnerChange {
       return;
     }
     if (entry.isView() && !caller.isAdmin() && !newOwner.equals(caller.name())) {
-      throw RightsCheck.denied(
+      throw Errors.permissionDenied(
           ("A view reads with the rights of its owner, so only an administrator can give it to"
                + " another user. Or run GRANT OWN ON %1$s TO %2$s, and let %2$s run ALTER VIEW %1$s"
                + " OWNER TO %2$s")
@@ -72,7 +72,7 @@ final class OwnerChange {
   /** Gives all that a user owns to the new owner. Each object that was handed over is a row. */
   String[] reassign(String oldOwner) {
     if (!caller.isAdmin() || caller.hasReadOnlyToken()) {
-      throw RightsCheck.denied("Only an administrator may run REASSIGN OWNED.");
+      throw Errors.permissionDenied("Only an administrator may run REASSIGN OWNED.");
     }
     checkNewOwner();
     OwnedObjects owned = new OwnedObjects(oldOwner, session);
@@ -149,7 +149,8 @@ final class OwnerChange {
     String doubt =
         isDisabled ? newOwner + " is disabled." : "Libra knows no user `" + newOwner + "`.";
     if (!caller.isAdmin()) {
-      throw RightsCheck.denied(doubt + " Only an administrator can make such a user an owner.");
+      throw Errors.permissionDenied(
+          doubt + " Only an administrator can make such a user an owner.");
     }
     rows.add(WARNING + doubt + " Check the name.");
   }

@@ -11,13 +11,13 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.rights.CatalogLookupResult;
 import org.libra.spark.rights.OwnedObjects;
 import org.libra.spark.rights.RequiredRights;
-import org.libra.spark.rights.RightsCheck;
 
 /**
  * Answers {@code SHOW GRANTS}. The coordinator's {@code rights/reasons.rs} gives the same reasons
@@ -59,11 +59,15 @@ final class ShowGrants {
   LogicalPlan ofUser(String name) {
     boolean isCaller = name.equals(caller.name());
     if (!isCaller && !seesAll()) {
-      throw RightsCheck.denied(
+      throw Errors.permissionDenied(
           caller.name()
               + " may not see the rights of "
               + name
               + ". Administrators may, and owners with SHOW GRANTS FOR USER … ON their object.");
+    }
+    if (grants.ranger != null) {
+      String text = "Ranger decides on tables and schemas; SHOW GRANTS lists PATH and CODE";
+      return result(List.of(warning(name, text)), COLUMNS.add("Reason", DataTypes.StringType));
     }
     Caller user = isCaller ? caller : grants.lookUpUser(name);
     List<Row> rows = generalRows(user);

@@ -10,6 +10,7 @@ import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.grants.ConnectToken;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Ranger;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.protocol.PromiseReport;
 import org.libra.spark.reuse.UnknownExtensions;
@@ -61,6 +62,15 @@ final class Promises {
     }
     if (Grants.current().mode == Grants.Mode.ON) {
       all.addAll(checkRights(context.conf()));
+    }
+    Ranger ranger = Grants.current().ranger;
+    if (ranger != null && !ranger.engineProblem().isEmpty()) {
+      all.add(
+          new PromiseReport(
+              "Ranger's policies give access",
+              "off",
+              "all tables are refused, because " + ranger.engineProblem(),
+              "put Ranger's jars on the driver's class path (deploy/docs/ranger.md)"));
     }
     List<String> refusals = RightsCheck.reportedWithoutGrant();
     if (Grants.current().mode == Grants.Mode.REPORT && !refusals.isEmpty()) {

@@ -21,6 +21,11 @@ import scala.collection.immutable.Map$;
 
 /** Creates errors that reach clients in the same form as Spark's own errors. */
 public final class Errors {
+  public static final String PERMISSION_DENIED = "LIBRA_PERMISSION_DENIED";
+
+  /** The SQLSTATE of {@link #PERMISSION_DENIED}. */
+  public static final String INSUFFICIENT_PRIVILEGE = "42501";
+
   private static final Logger LOG = LoggerFactory.getLogger(Errors.class);
 
   private static final class WithState extends SparkException {
@@ -72,6 +77,11 @@ public final class Errors {
    */
   public static RuntimeException raise(String errorClass, String sqlState, String message) {
     return throwUnchecked(new WithState(errorClass, sqlState, "[" + errorClass + "] " + message));
+  }
+
+  /** Throws the error for a missing privilege, like {@link #raise}. */
+  public static RuntimeException permissionDenied(String message) {
+    return raise(PERMISSION_DENIED, INSUFFICIENT_PRIVILEGE, message);
   }
 
   /** Fails a gRPC call before it reaches Spark. The client sees an ordinary SparkException. */

@@ -2,14 +2,25 @@ package org.libra.spark.common;
 
 import java.util.List;
 import java.util.function.BiConsumer;
+import java.util.function.Predicate;
 import org.apache.hadoop.fs.FileStatus;
+import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.expressions.Alias;
+import org.apache.spark.sql.catalyst.expressions.ExprId;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
+import org.apache.spark.sql.execution.command.AlterViewAsCommand;
+import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.execution.datasources.PartitionDirectory;
+import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.StructType;
+import scala.Option;
+import scala.Product;
 import scala.collection.immutable.Map$;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -39,6 +50,40 @@ public final class Plans {
       CollectionConverters.asJava(partition.files())
           .forEach(file -> action.accept(file.fileStatus(), partition.values()));
     }
+  }
+
+  /** Returns whether a command only stores its query, for later readers. */
+  public static boolean definesView(LogicalPlan plan) {
+    return plan instanceof CreateViewCommand || plan instanceof AlterViewAsCommand;
+  }
+
+  /** Returns whether a node has an expression that matches, at any depth but not in subqueries. */
+  public static boolean hasExpression(LogicalPlan node, Predicate<Expression> test) {
+    return node.expressions().exists(it -> it.exists(test::test));
+  }
+
+  /** Returns a field of a node, or null if the node has no field of this name. */
+  public static Object field(Product node, String name) {
+    for (int i = 0; i < node.productArity(); i++) {
+      if (node.productElementName(i).equals(name)) {
+        return node.productElement(i);
+      }
+    }
+    return null;
+  }
+
+  /** Returns a named expression with this id. */
+  public static Alias alias(Expression value, String name, ExprId id) {
+    return new Alias(value, name, id, seq(List.of()), Option.empty(), seq(List.of()));
+  }
+
+  /** Returns a plan without a source, whose columns are all strings. */
+  public static LogicalPlan rows(List<Row> rows, List<String> columns, SparkSession session) {
+    StructType schema = new StructType();
+    for (String column : columns) {
+      schema = schema.add(column, DataTypes.StringType);
+    }
+    return session.createDataFrame(rows, schema).queryExecution().analyzed();
   }
 
   /** Copies a list into the immutable Scala sequence that Spark's nodes take. */

@@ -2,15 +2,22 @@ package org.libra.spark.compat;
 
 import java.util.Arrays;
 import java.util.Locale;
+import java.util.Set;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.analysis.Analyzer;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
+import org.apache.spark.sql.classic.Dataset;
 import org.apache.spark.sql.classic.StreamingQueryManager;
 import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
+import org.apache.spark.sql.connect.service.SparkConnectAnalyzeHandler;
 import org.apache.spark.sql.execution.CacheManager;
+import org.apache.spark.sql.execution.QueryExecution;
+import org.apache.spark.sql.execution.UnionLoopExec;
+import org.apache.spark.sql.execution.command.AnalyzeTablesCommand;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.apache.spark.sql.execution.datasources.ResolveSQLOnFile;
 import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
@@ -38,6 +45,12 @@ public final class CallStack {
   static final Frame TIME_TRAVEL = new Frame(EvalSubqueriesForTimeTravel.class, "apply");
   static final Frame FILES_OF_BATCH = new Frame(FileStreamSource.class, "getBatch");
   static final Frame START_STREAM = new Frame(StreamingQueryManager.class, "startQuery");
+  static final Frame INPUT_FILES = new Frame(Dataset.class, "inputFiles");
+  static final Frame STATISTICS = new Frame(QueryExecution.class, "stringWithStats");
+  static final Frame ANALYZE_SCHEMA = new Frame(AnalyzeTablesCommand.class, "run");
+  static final Frame RECURSION = new Frame(UnionLoopExec.class, "doExecute");
+  static final Frame RECACHE = new Frame(CacheManager.class, "recacheByCondition");
+  static final Frame RECACHE_PLAN = new Frame(CacheManager.class, "recacheByPlan");
   static final String VIEW_RESOLUTION = "ViewResolution";
 
   /** Matches the classes that run nested statements, such as SQL scripts and procedures. */
@@ -63,6 +76,20 @@ public final class CallStack {
       Pattern.compile(
           Pattern.quote(TableFormats.DELTA)
               + "(DeltaAnalysis|ResolveDeltaMergeInto|util\\.AnalysisHelper)(\\$.*)?");
+
+  /** The classes that plan a query only to print the plan. */
+  private static final Set<String> PLAN_PRINTERS =
+      Set.of(ExplainCommand.class.getName(), SparkConnectAnalyzeHandler.class.getName());
+
+  /** The classes that run or keep a plan, also when one of the above has called them. */
+  private static final Set<String> PLAN_USERS =
+      Set.of(
+          Analyzer.class.getName(),
+          CacheManager.class.getName(),
+          SparkConnectPlanner.class.getName(),
+          SQL_EXECUTION);
+
+  private static final String POLICY_RESOLUTION = "org.libra.spark.policies.PolicyExpressions";
 
   /** The JVM cuts longer stack traces off. */
   private static final int MAX_TRACE_DEPTH = 1024;
@@ -122,6 +149,36 @@ public final class CallStack {
   /** Returns whether the current thread is planning a statement for EXPLAIN. */
   public static boolean isInExplain() {
     return EXPLAIN.isOnStack();
+  }
+
+  /** Returns whether the plan that this thread is making is only printed, and never runs. */
+  public static boolean isPrintingPlan() {
+    return StackWalker.getInstance()
+        .walk(
+            frames ->
+                frames
+                    .map(StackWalker.StackFrame::getClassName)
+                    .filter(type -> PLAN_PRINTERS.contains(type) || PLAN_USERS.contains(type))
+                    .findFirst()
+                    .filter(PLAN_PRINTERS::contains)
+                    .isPresent());
+  }
+
+  /**
+   * Returns whether this thread makes a plan to list its files, or to print or store statistics.
+   */
+  public static boolean isCollectingFilesOrStatistics() {
+    return INPUT_FILES.isOnStack() || STATISTICS.isOnStack() || ANALYZE_SCHEMA.isOnStack();
+  }
+
+  /** Returns whether Spark plans the next step of a recursive query, from its optimized plan. */
+  public static boolean isInRecursion() {
+    return RECURSION.isOnStack();
+  }
+
+  /** Returns whether Spark finds or rebuilds the cache entries of all users, after a write. */
+  public static boolean isRecaching() {
+    return RECACHE.isOnStack() || RECACHE_PLAN.isOnStack();
   }
 
   /**
@@ -198,14 +255,24 @@ public final class CallStack {
     return CLIENTS_REFRESH.isOnStack() && RESOLVE_RELATION.isOnStack();
   }
 
-  /** Returns whether Delta or Iceberg is running an internal plan, such as a Delta log scan. */
+  /**
+   * Returns whether Delta or Iceberg is running an internal plan, such as a Delta log scan. The
+   * text of a policy is no such plan, even if it is resolved for one, such as the source of a
+   * MERGE.
+   */
   public static boolean isInDeltaOrIceberg() {
-    return has(
-        type ->
-            type.startsWith(TableFormats.ICEBERG)
-                || type.equals("io.delta.tables.execution.VacuumTableCommand")
-                || (type.startsWith(TableFormats.DELTA)
-                    && !DELTA_ANALYSIS.matcher(type).matches()));
+    return StackWalker.getInstance()
+        .walk(
+            frames ->
+                frames
+                    .map(StackWalker.StackFrame::getClassName)
+                    .takeWhile(type -> !type.equals(POLICY_RESOLUTION))
+                    .anyMatch(
+                        type ->
+                            type.startsWith(TableFormats.ICEBERG)
+                                || type.equals("io.delta.tables.execution.VacuumTableCommand")
+                                || (type.startsWith(TableFormats.DELTA)
+                                    && !DELTA_ANALYSIS.matcher(type).matches())));
   }
 
   private static boolean has(Predicate<String> types) {

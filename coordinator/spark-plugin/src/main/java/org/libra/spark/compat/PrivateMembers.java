@@ -14,11 +14,13 @@ import org.apache.spark.internal.config.ConfigReader;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
+import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
+import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -127,5 +129,18 @@ public final class PrivateMembers {
         SparkConnectPlanner.class,
         "createPythonUserDefinedTableFunction",
         CommonInlineUserDefinedTableFunction.class);
+  }
+
+  /**
+   * Returns the zero of a type, such as 0 or ''. Java cannot name Spark's method {@code default}.
+   */
+  public static Literal defaultLiteral(DataType type) {
+    try {
+      return (Literal)
+          Reflection.invoke(
+              Reflection.method(Literal.class, "default", DataType.class), null, type);
+    } catch (NoSuchMethodException error) {
+      throw Reflection.unknownVersion(Literal.class, error);
+    }
   }
 }

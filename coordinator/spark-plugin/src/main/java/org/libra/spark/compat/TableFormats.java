@@ -13,6 +13,7 @@ import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.types.StructType;
 import org.apache.spark.util.Utils;
 import scala.Option;
 
@@ -86,7 +87,7 @@ public final class TableFormats {
    * Returns "" for Iceberg's metadata tables and change logs, and for other formats.
    */
   public static String icebergSnapshotVersion(Table table) {
-    if (!table.getClass().getName().equals(ICEBERG + "spark.source.SparkTable")) {
+    if (!isIcebergTable(table)) {
       return "";
     }
     Object base = callGetterChain(table, "table");
@@ -99,6 +100,17 @@ public final class TableFormats {
         + callGetterChain(metadata, "metadataFileLocation")
         + " "
         + callGetterChain(table, "snapshotId");
+  }
+
+  /** Returns whether a scan of Delta reads the table's rows at its latest version. */
+  public static boolean isLatestDeltaVersion(FileIndex files) {
+    return files.getClass().getName().equals(DELTA + "files.TahoeLogFileIndex")
+        && !Reflection.<Boolean>callGetterChain(files, "isTimeTravelQuery");
+  }
+
+  /** Returns whether this is a table of Iceberg, and not its change log. */
+  public static boolean isIcebergTable(Table table) {
+    return table.getClass().getName().equals(ICEBERG + "spark.source.SparkTable");
   }
 
   /** Returns the folder of an Iceberg table. */
@@ -151,12 +163,20 @@ public final class TableFormats {
    */
   public static Map<String, String> viewProperties(CatalogPlugin catalog, Identifier view) {
     try {
-      Object found =
-          catalog.getClass().getMethod("loadView", Identifier.class).invoke(catalog, view);
-      return callGetterChain(found, "properties");
+      return callGetterChain(loadView(catalog, view), "properties");
     } catch (ReflectiveOperationException dropped) {
       return Map.of();
     }
+  }
+
+  public static StructType viewColumns(CatalogPlugin catalog, Identifier view)
+      throws ReflectiveOperationException {
+    return callGetterChain(loadView(catalog, view), "schema");
+  }
+
+  private static Object loadView(CatalogPlugin catalog, Identifier view)
+      throws ReflectiveOperationException {
+    return catalog.getClass().getMethod("loadView", Identifier.class).invoke(catalog, view);
   }
 
   /** Sets a property of a view. Not all versions of Spark have a method for that. */

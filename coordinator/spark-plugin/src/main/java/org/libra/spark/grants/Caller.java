@@ -6,6 +6,7 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Supplier;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
@@ -19,6 +20,7 @@ import org.sparkproject.connect.grpc.Metadata;
  *
  * @param principals the names under which the user can hold grants: the user name, {@code group
  *     NAME} for each group, and {@code everyone}
+ * @param hasAllGroups false if only the groups that grants or policies name are known
  * @param isAdmin whether the user may do everything
  * @param hasReadOnlyToken whether the user's token is read-only
  * @param retriedAfterServerLoss whether the statement is a retry after the loss of a Spark server
@@ -26,9 +28,12 @@ import org.sparkproject.connect.grpc.Metadata;
 public record Caller(
     String name,
     List<String> principals,
+    boolean hasAllGroups,
     boolean isAdmin,
     boolean hasReadOnlyToken,
     boolean retriedAfterServerLoss) {
+
+  private static final String GROUP = "group ";
 
   private static final Logger LOG = LoggerFactory.getLogger(Caller.class);
 
@@ -45,7 +50,8 @@ public record Caller(
    * The internal administrator that restores sessions after a failover. Users gain no access
    * through it, because their own rights are checked when they query a restored object.
    */
-  public static final Caller SESSION_RESTORER = new Caller("", List.of(""), true, false, false);
+  public static final Caller SESSION_RESTORER =
+      new Caller("", List.of(""), true, true, false, false);
 
   /** The anonymous caller, for requests that bypass Libra's coordinators. */
   public static final Caller ANONYMOUS = of("", CallerInfo.PLAIN_USER);
@@ -53,9 +59,27 @@ public record Caller(
   /** Creates a caller from a user's name, groups and role. */
   public static Caller of(String name, CallerInfo info) {
     List<String> principals = new ArrayList<>(List.of(name, "everyone"));
-    info.groups().forEach(group -> principals.add("group " + group));
+    info.groups().forEach(group -> principals.add(GROUP + group));
     return new Caller(
-        name, principals, info.isAdmin(), info.hasReadOnlyToken(), info.retriedAfterServerLoss());
+        name,
+        principals,
+        info.hasAllGroups(),
+        info.isAdmin(),
+        info.hasReadOnlyToken(),
+        info.retriedAfterServerLoss());
+  }
+
+  /** Returns the names of the user's groups. */
+  public List<String> groups() {
+    return principals.stream()
+        .filter(it -> it.startsWith(GROUP))
+        .map(it -> it.substring(GROUP.length()))
+        .toList();
+  }
+
+  /** Returns the same user with a token that may write. */
+  public Caller withFullToken() {
+    return new Caller(name, principals, hasAllGroups, isAdmin, false, retriedAfterServerLoss);
   }
 
   /** Returns the caller of a request. {@code user} is null if the request has no user name. */
@@ -88,6 +112,17 @@ public record Caller(
     }
     RequestContext context = RequestContext.ofThread();
     return context == null || context.isStopped() ? ANONYMOUS : context.caller();
+  }
+
+  /** Returns the result of some work that this thread does for this user. */
+  public <T> T call(Supplier<T> work) {
+    Caller before = OVERRIDE.get();
+    OVERRIDE.set(this);
+    try {
+      return work.get();
+    } finally {
+      setCurrent(before);
+    }
   }
 
   /** Replaces the caller on this thread. Call it with null in a {@code finally} block. */

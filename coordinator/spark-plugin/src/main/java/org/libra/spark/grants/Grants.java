@@ -7,11 +7,15 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.stream.Collectors;
 import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.protocol.PoolsAndRightsUpdate;
 
-/** The grants that say who may do what. Libra stores them, and pushes a copy to this server. */
+/**
+ * The grants and policies that say who may do what. Libra stores them, and pushes a copy to this
+ * server.
+ */
 public final class Grants {
   /** Says whether rights are checked, and whether a missing right stops a statement. */
   public enum Mode {
@@ -33,6 +37,13 @@ public final class Grants {
   public final Mode mode;
   public final List<Grant> allGrants = new ArrayList<>();
 
+  public final List<Policy> allPolicies;
+
+  /** Decides on the rights on tables and schemas in place of the grants; null without Ranger. */
+  public final Ranger ranger;
+
+  private final Map<List<String>, List<Policy>> policiesByTable;
+
   /** The rights on each object, by principal. */
   private final Map<List<String>, Map<String, Set<Right>>> byObject = new HashMap<>();
 
@@ -43,6 +54,9 @@ public final class Grants {
 
   private Grants(PoolsAndRightsUpdate.Rights state) {
     mode = Mode.valueOf(state.mode());
+    allPolicies = state.policies().stream().map(Policy::of).toList();
+    policiesByTable = allPolicies.stream().collect(Collectors.groupingBy(it -> it.table().name()));
+    ranger = state.ranger() == null ? null : Ranger.of(state.ranger());
     for (GrantMessages.Grant message : state.grants()) {
       Right right = Right.valueOf(message.right());
       Grant grant = new Grant(right, Securable.of(message), message.grantee());
@@ -53,7 +67,7 @@ public final class Grants {
           .add(right);
     }
     for (PoolsAndRightsUpdate.User user : state.users()) {
-      CallerInfo info = new CallerInfo(user.groups(), user.isAdmin(), false, false);
+      CallerInfo info = new CallerInfo(user.groups(), true, user.isAdmin(), false, false);
       users.put(user.name(), Caller.of(user.name(), info));
       if (user.isDisabled()) {
         disabledUsers.add(user.name());
@@ -106,6 +120,21 @@ public final class Grants {
       }
     }
     return false;
+  }
+
+  /** Returns Libra's own policies on a table, whomever they bind. */
+  public List<Policy> policiesOn(Securable table) {
+    return policiesByTable.getOrDefault(table.name(), List.of());
+  }
+
+  /** Returns whether there may be a policy on any table. */
+  public boolean hasPolicies() {
+    return mode == Mode.ON && (ranger != null || !allPolicies.isEmpty());
+  }
+
+  /** Returns false if no policy can bind this user. */
+  public boolean mayBind(Caller caller) {
+    return hasPolicies() && !caller.isAdmin();
   }
 
   /** Returns whether Libra knows other users, but not this one. Without logins it knows none. */

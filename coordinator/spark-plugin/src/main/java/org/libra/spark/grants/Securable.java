@@ -3,6 +3,7 @@ package org.libra.spark.grants;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.Optional;
 import java.util.StringJoiner;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
@@ -66,10 +67,30 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return new Securable(Kind.ACTION, List.of(action), "");
   }
 
+  /**
+   * Returns the object for something that a policy forbids.
+   *
+   * @param action completes the sentence "bob may not …"
+   * @param reason a sentence that names the policy
+   */
+  public static Securable forbiddenAction(String action, String reason) {
+    return new Securable(Kind.ACTION, List.of(action, reason), "");
+  }
+
+  /** Returns the reason of a {@link #forbiddenAction}; empty for all other objects. */
+  public Optional<String> reason() {
+    return kind == Kind.ACTION ? name.stream().skip(1).findFirst() : Optional.empty();
+  }
+
   /** Returns the catalog, schema, table or other object that a grant from Libra refers to. */
   public static Securable of(GrantMessages.Grant grant) {
     Kind kind = Kind.valueOf(grant.kind());
     return kind == Kind.PATH ? path(grant.name().get(0)) : new Securable(kind, grant.name(), "");
+  }
+
+  /** Returns whether this is a catalog, a schema or a table. */
+  public boolean isInCatalog() {
+    return kind == Kind.CATALOG || kind == Kind.SCHEMA || kind == Kind.TABLE;
   }
 
   /** Returns the schema of a table, or the catalog of a schema. */

@@ -18,10 +18,10 @@ import org.apache.spark.sql.pipelines.graph.StreamingFlowExecution;
 import org.apache.spark.sql.pipelines.graph.TriggeredGraphExecution;
 import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.libra.spark.compat.Pipelines;
 import org.libra.spark.grants.RequestContext;
 import org.libra.spark.rights.ConnectPlanInspector;
-import org.libra.spark.rights.RightsCheck;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import scala.Option;
@@ -83,7 +83,7 @@ public final class PipelineRuns {
       RequestContext context = RequestContext.ofThread();
       StartRun command = COMMANDS.remove(context);
       if (command == null) {
-        throw RightsCheck.denied("Libra does not know the request that runs this pipeline.");
+        throw Errors.permissionDenied("Libra does not know the request that runs this pipeline.");
       }
       DataflowGraph graph = super.toDataflowGraph();
       new PipelineRights(holder.session()).check(graph, command);

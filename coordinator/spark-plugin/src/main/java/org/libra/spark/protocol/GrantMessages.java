@@ -18,11 +18,37 @@ public final class GrantMessages {
       String right, String kind, List<String> name, @JsonProperty("to") String grantee) {}
 
   /**
-   * A GRANT or REVOKE statement that waits until Libra has committed it.
+   * A row filter, a column mask, or a list of hidden columns.
+   *
+   * @param table the parts of the table's name
+   * @param kind {@code ROW_FILTER}, {@code COLUMN_MASK} or {@code HIDE_COLUMNS}
+   * @param expression the SQL text of a filter or mask
+   * @param to whom it binds, in the form of {@link Grant#grantee}
+   */
+  public record Policy(
+      List<String> table,
+      String name,
+      String kind,
+      List<String> columns,
+      String expression,
+      List<String> to,
+      List<String> except,
+      String author) {}
+
+  /**
+   * A statement about a policy.
+   *
+   * @param action {@code CREATE}, {@code REPLACE}, {@code DROP} or {@code DROP_IF_EXISTS}
+   */
+  public record PolicyChange(String action, Policy policy) {}
+
+  /**
+   * A GRANT, a REVOKE or a change of a policy that waits until Libra has committed it.
    *
    * @param user the user who runs the statement
    * @param granteesMarkedAsUser the grantees preceded by the keyword {@code USER}
    * @param all whether the statement says {@code ALL} in place of the rights
+   * @param policy null for a GRANT or REVOKE
    */
   public record Request(
       String id,
@@ -31,7 +57,8 @@ public final class GrantMessages {
       List<Grant> grants,
       @JsonProperty("users") List<String> granteesMarkedAsUser,
       boolean all,
-      ObjectInfo object) {}
+      ObjectInfo object,
+      @MayBeAbsent PolicyChange policy) {}
 
   /**
    * Libra's answer to a {@link Request}.

@@ -23,6 +23,7 @@ public record OperationsReport(
    * @param lockWait null if the operation is not waiting for a lock
    * @param tablesRead the names of the tables and views that the operation has read
    * @param tablesWritten the names of the tables and views that the operation has changed
+   * @param policies the policies that have applied. Libra then shows no bytes and no tasks
    */
   public record Operation(
       int runningTasks,
@@ -40,6 +41,7 @@ public record OperationsReport(
       @MayBeAbsent @JsonProperty("waitsFor") LockWait lockWait,
       @JsonProperty("reads") List<String> tablesRead,
       @JsonProperty("writes") List<String> tablesWritten,
+      List<String> policies,
       List<StreamProgress> streams,
       List<GrantMessages.Grant> missingRights) {}
 

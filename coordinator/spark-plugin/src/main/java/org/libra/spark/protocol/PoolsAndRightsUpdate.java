@@ -27,14 +27,31 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
       @MayBeAbsent Long preemptAfterMs) {}
 
   /**
-   * All grants of the cluster.
+   * All grants and policies of the cluster.
    *
    * @param mode {@code OFF}, {@code REPORT} or {@code ON}
+   * @param ranger null unless Ranger decides on the rights on tables
    */
-  public record Rights(String mode, List<GrantMessages.Grant> grants, List<User> users) {
+  public record Rights(
+      String mode,
+      List<GrantMessages.Grant> grants,
+      List<User> users,
+      List<GrantMessages.Policy> policies,
+      @MayBeAbsent RangerCopy ranger) {
     /** The initial state, until a coordinator pushes grants: rights are not checked. */
-    public static final Rights OFF = new Rights("OFF", List.of(), List.of());
+    public static final Rights OFF = new Rights("OFF", List.of(), List.of(), List.of(), null);
   }
+
+  /**
+   * The last responses of Ranger's server, each as JSON. All are null until the first download.
+   *
+   * @param tags also null if the service has no policies on tags
+   */
+  public record RangerCopy(
+      String service,
+      @MayBeAbsent String policies,
+      @MayBeAbsent String roles,
+      @MayBeAbsent String tags) {}
 
   /** A user, with the groups and role that they had at their last login. */
   public record User(String name, List<String> groups, boolean isAdmin, boolean isDisabled) {}

@@ -37,7 +37,11 @@ import org.apache.spark.sql.types.Metadata;
 import org.apache.spark.sql.types.ObjectType;
 import org.apache.spark.unsafe.types.UTF8String;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.locks.LockRegistryClient;
+import org.libra.spark.nodes.HiddenColumn;
+import org.libra.spark.nodes.NullOnError;
+import org.libra.spark.nodes.PolicyBarrier;
 import org.libra.spark.protocol.ReuseMessages.ShortcutTerms;
 import org.libra.spark.tables.TableSettings;
 import scala.Product;
@@ -90,6 +94,9 @@ final class ResultKey {
       ShortcutCheck shortcut) {
     ResultKey key = new ResultKey(session, registry, since, shortcut);
     key.digest.add(query);
+    if (Grants.current().ranger != null && Grants.current().ranger.hasSchedules()) {
+      shortcut.refuse("a policy of Ranger has a validity period");
+    }
     key.add(plan);
     key.add(plan.schema());
     key.tables.finish();
@@ -202,6 +209,9 @@ final class ResultKey {
       shortcut.addView(view);
       expressions.addZoneOf(view.desc().viewSQLConfigs());
       add(view.child());
+    } else if (plan instanceof PolicyBarrier barrier) {
+      barrier.policies().forEach(policy -> shortcut.addText(policy.expression()));
+      add(barrier.child());
     } else if (plan instanceof CTERelationDef definition) {
       addId(definition.id());
       add(definition.child());
@@ -250,6 +260,10 @@ final class ResultKey {
     } else if (expression instanceof NamedLambdaVariable variable) {
       // Its other fields are a generated name, and a buffer for its value.
       add(variable.dataType());
+    } else if (expression instanceof HiddenColumn column) {
+      add(column.dataType());
+    } else if (expression instanceof NullOnError) {
+      add(expression.children());
     } else if (expression instanceof InheritAnalysisRules) {
       // Only the child counts. The other fields are copies of the arguments, for display.
       add(expression.children());

@@ -8,11 +8,15 @@ import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
 import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.Errors;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
@@ -80,6 +84,26 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
     // Another session may have changed the owner of a table that this catalog has cached.
     ((TableCatalog) catalog).invalidateTable(table);
     return ((TableCatalog) catalog).loadTable(table).properties().get(TableCatalog.PROP_OWNER);
+  }
+
+  /** Returns the columns of a table or view; none if it does not exist. */
+  static StructType columnsOf(Securable table, SparkSession session) {
+    try {
+      CatalogPlugin catalog = Catalogs.get(table.name().get(0), session);
+      Identifier name = spelled(catalog, table);
+      if (!catalog.name().equals(Catalogs.SESSION_CATALOG)
+          && catalog instanceof ViewCatalog views
+          && views.viewExists(name)) {
+        return TableFormats.viewColumns(views, name);
+      }
+      return CatalogV2Util.v2ColumnsToStructType(
+          ((TableCatalog) catalog).loadTable(name).columns());
+    } catch (Exception error) {
+      if (RequiredRights.mayExist(error)) {
+        throw Errors.throwUnchecked(error);
+      }
+      return new StructType();
+    }
   }
 
   /** Returns the owner of a table or view in Spark's own catalog. */

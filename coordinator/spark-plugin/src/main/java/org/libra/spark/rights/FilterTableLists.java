@@ -19,6 +19,7 @@ import org.apache.spark.sql.execution.command.RunnableCommand;
 import org.apache.spark.sql.execution.command.ShowTablesCommand;
 import org.apache.spark.sql.execution.command.ShowViewsCommand;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
@@ -38,18 +39,18 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     }
     if (plan instanceof ShowTables tables
         && tables.namespace() instanceof ResolvedNamespace schema) {
-      return tables.copy(filtered(schema), tables.pattern(), tables.output());
+      return tables.copy(filtered(schema, false), tables.pattern(), tables.output());
     }
     if (plan instanceof ShowTablesExtended tables
         && tables.namespace() instanceof ResolvedNamespace schema) {
-      return tables.copy(filtered(schema), tables.pattern(), tables.output());
+      return tables.copy(filtered(schema, true), tables.pattern(), tables.output());
     }
     if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
-      return views.copy(filtered(schema), views.pattern(), views.output());
+      return views.copy(filtered(schema, false), views.pattern(), views.output());
     }
     if (plan.nodeName().equals("ShowIcebergViews")
         && Reflection.callGetterChain(plan, "namespace") instanceof ResolvedNamespace schema) {
-      return CaseClass.copy(plan, "namespace", filtered(schema));
+      return CaseClass.copy(plan, "namespace", filtered(schema, false));
     }
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
       return filtered((RunnableCommand) plan);
@@ -61,7 +62,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
    * Returns a copy of the resolved schema, with its catalog wrapped in a proxy. The proxy lists
    * only the tables that the caller may see.
    */
-  private ResolvedNamespace filtered(ResolvedNamespace schema) {
+  private ResolvedNamespace filtered(ResolvedNamespace schema, boolean withDetails) {
     CatalogPlugin catalog = schema.catalog();
     if (!(catalog instanceof TableCatalog) || ForwardingProxy.isProxy(catalog)) {
       return schema;
@@ -73,7 +74,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
               Object answer = other.run();
               return answer instanceof Identifier[] all
                   ? Arrays.stream(all)
-                      .filter(it -> isVisible(catalog, it))
+                      .filter(it -> isVisible(catalog, it, withDetails))
                       .toArray(Identifier[]::new)
                   : answer;
             });
@@ -85,11 +86,22 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
    * commands use the session catalog, which cannot be proxied.
    */
   private LogicalPlan filtered(RunnableCommand command) {
+    boolean withDetails = command instanceof ShowTablesCommand show && show.isExtended();
+    if (command instanceof ShowTablesCommand show && show.partitionSpec().isDefined()) {
+      // Spark's error for a missing partition would tell which ones exist.
+      TableIdentifier table =
+          new TableIdentifier(show.tableIdentifierPattern().get(), show.databaseName());
+      if (!new RequiredRights(session, Grants.current()).isVisible(table, true)) {
+        throw Errors.permissionDenied(
+            Caller.current().name() + " may not see the partitions of " + table + ".");
+      }
+    }
     List<Row> visible = new ArrayList<>();
     for (Row row : CollectionConverters.asJava(command.run(session))) {
       boolean isTemporary = row.getBoolean(2);
       TableIdentifier table = new TableIdentifier(row.getString(1), Option.apply(row.getString(0)));
-      if (isTemporary || new RequiredRights(session, Grants.current()).isVisible(table)) {
+      if (isTemporary
+          || new RequiredRights(session, Grants.current()).isVisible(table, withDetails)) {
         visible.add(row);
       }
     }
@@ -97,8 +109,9 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     return session.createDataFrame(visible, columns).queryExecution().analyzed();
   }
 
-  private boolean isVisible(CatalogPlugin catalog, Identifier table) {
+  private boolean isVisible(CatalogPlugin catalog, Identifier table, boolean withDetails) {
     boolean isTemporary = table.namespace().length == 0 && CatalogV2Util.isSessionCatalog(catalog);
-    return isTemporary || new RequiredRights(session, Grants.current()).isVisible(catalog, table);
+    return isTemporary
+        || new RequiredRights(session, Grants.current()).isVisible(catalog, table, withDetails);
   }
 }

@@ -24,6 +24,7 @@ import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.nodes.InlineCurrentUser;
 
 /**
  * Preserves the owner of a table or view when another user replaces it.

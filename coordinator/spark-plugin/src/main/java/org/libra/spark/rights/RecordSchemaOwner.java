@@ -12,6 +12,8 @@ import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 
 /**
@@ -55,5 +57,21 @@ public final class RecordSchemaOwner implements PlanRule {
     } catch (Exception notThere) {
       return null;
     }
+  }
+
+  /**
+   * Returns whether the user owns the schema that contains the object. A schema's owner owns
+   * everything in it.
+   */
+  static boolean isOwnerOfSchema(RequiredRight need, SparkSession session) {
+    Securable object = need.object();
+    boolean isInSchema =
+        (object.kind() == Securable.Kind.TABLE && object.name().size() > 2)
+            || (object.kind() == Securable.Kind.SCHEMA && object.name().size() > 1);
+    if (!isInSchema || (need.caller().hasReadOnlyToken() && need.right() != Right.SELECT)) {
+      return false;
+    }
+    Securable schema = object.kind() == Securable.Kind.TABLE ? object.parent() : object;
+    return !need.caller().name().isEmpty() && need.caller().name().equals(ownerOf(schema, session));
   }
 }

@@ -71,6 +71,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.nodes.PolicyBarrier;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
 import org.libra.spark.streams.StreamedFiles;
@@ -129,6 +130,8 @@ public final class RequiredRights {
   /** Judges the paths and options of the command that is being added. */
   private PathRights paths;
 
+  private final TableUses uses;
+
   private boolean hasViewOfOthers;
   private boolean hasMetricView;
 
@@ -136,6 +139,7 @@ public final class RequiredRights {
     this.session = session;
     this.grants = grants;
     paths = new PathRights(session, this);
+    uses = new TableUses(session, grants);
   }
 
   public boolean hasTables() {
@@ -160,8 +164,13 @@ public final class RequiredRights {
     return names;
   }
 
+  /** Returns how the plan uses tables, for the policies on them. */
+  public TableUses uses() {
+    return uses;
+  }
+
   /** Returns whether the plan contains user code. */
-  boolean runsCode() {
+  public boolean runsCode() {
     return needs.stream().anyMatch(need -> need.right() == Right.CODE);
   }
 
@@ -177,12 +186,22 @@ public final class RequiredRights {
         continue;
       }
       // Ask the catalog only if no grant gives the right.
-      if (!grants.allows(need.withOwner(""))) {
+      if (!isForRanger(need) && !grants.allows(need.withOwner(""))) {
         missing.add(need.withOwner(PresentOwners.of(need.object(), session)));
       }
     }
     missing.removeIf(this::isAllowed);
-    return missing;
+    if (!mayReadAll) {
+      missing.addAll(uses.deniedByRanger());
+    }
+    return missing.isEmpty() ? uses.forbiddenByPolicies() : missing;
+  }
+
+  /** Returns whether Ranger decides. It gives a read-only token no more than Libra does. */
+  private boolean isForRanger(RequiredRight need) {
+    return grants.ranger != null
+        && need.object().isInCatalog()
+        && (!need.caller().hasReadOnlyToken() || need.right() == Right.SELECT);
   }
 
   /**
@@ -197,11 +216,15 @@ public final class RequiredRights {
         .forEach(
             (key, verdict) -> {
               boolean isLocked = verdict.access() == SettingRules.Access.LOCKED;
-              if (isLocked || hasViewOfOthers) {
+              if (isLocked || hasViewOfOthers || uses.isBound()) {
                 refuse(
                     "%s while the session has the setting %s, which %s (RESET removes it)"
                         .formatted(
-                            isLocked ? "use tables or files" : "read a view of another owner",
+                            isLocked
+                                ? "use tables or files"
+                                : hasViewOfOthers
+                                    ? "read a view of another owner"
+                                    : "read a table with a policy",
                             key,
                             verdict.reason()),
                     caller);
@@ -224,7 +247,7 @@ public final class RequiredRights {
   }
 
   private boolean isAllowed(RequiredRight need) {
-    return grants.allows(need) || ownsSchema(need);
+    return grants.allows(need) || RecordSchemaOwner.isOwnerOfSchema(need, session);
   }
 
   /** Returns the rights that the caller lacks to manage an object, for example to run GRANT. */
@@ -232,23 +255,6 @@ public final class RequiredRights {
     RequiredRights needs = new RequiredRights(session, Grants.current());
     needs.addOwnership(object, Caller.current());
     return needs.missing();
-  }
-
-  /**
-   * Returns whether the user owns the schema that contains the object. A schema's owner owns
-   * everything in it.
-   */
-  private boolean ownsSchema(RequiredRight need) {
-    Securable object = need.object();
-    boolean isInSchema =
-        (object.kind() == Securable.Kind.TABLE && object.name().size() > 2)
-            || (object.kind() == Securable.Kind.SCHEMA && object.name().size() > 1);
-    if (!isInSchema || (need.caller().hasReadOnlyToken() && need.right() != Right.SELECT)) {
-      return false;
-    }
-    Securable schema = object.kind() == Securable.Kind.TABLE ? object.parent() : object;
-    return !need.caller().name().isEmpty()
-        && need.caller().name().equals(RecordSchemaOwner.ownerOf(schema, session));
   }
 
   /** Requires the OWN right on this object. A user needs it, for example, to run GRANT. */
@@ -280,30 +286,52 @@ public final class RequiredRights {
     paths.addProvider(name, caller);
   }
 
-  /** Returns whether the current thread's caller may read or change the table. */
-  boolean isVisible(TableIdentifier table) {
-    return mayReadOrChange(demand -> identifier(table, demand, Caller.current()));
+  /**
+   * Returns whether the current thread's caller may read or change the table.
+   *
+   * @param withDetails whether the caller would see its files and statistics, which policies hide
+   */
+  boolean isVisible(TableIdentifier table, boolean withDetails) {
+    return mayReadOrChange(demand -> identifier(table, demand, Caller.current()), withDetails);
   }
 
-  boolean isVisible(CatalogPlugin catalog, Identifier table) {
-    return mayReadOrChange(demand -> named(catalog, table, demand, Caller.current()));
+  boolean isVisible(CatalogPlugin catalog, Identifier table, boolean withDetails) {
+    return mayReadOrChange(demand -> named(catalog, table, demand, Caller.current()), withDetails);
   }
 
-  private boolean mayReadOrChange(Consumer<Demand> addTable) {
+  private boolean mayReadOrChange(Consumer<Demand> addTable, boolean withDetails) {
     for (Right right : List.of(Right.SELECT, Right.MODIFY)) {
       needs.clear();
+      uses.clear();
       addTable.accept(new Demand(right, false));
-      if (needs.stream().allMatch(this::isAllowed)) {
-        return true;
+      if (needs.stream().allMatch(it -> isForRanger(it) || isAllowed(it))
+          && uses.deniedByRanger().isEmpty()) {
+        return !withDetails || !uses.isBound();
       }
     }
     return false;
+  }
+
+  /**
+   * Like {@link #add}, for a plan to which policies cannot be applied.
+   *
+   * @param how completes the sentence "bob may not use hr.pay …"
+   */
+  void addWithoutPolicies(LogicalPlan plan, String how, Caller caller) {
+    add(plan, caller);
+    uses.forbidAll(how);
   }
 
   /** Adds the rights that the caller needs to run the plan. */
   public void add(LogicalPlan plan, Caller caller) {
     if (plan instanceof View view) {
       addView(view, caller);
+      return;
+    }
+    if (plan instanceof PolicyBarrier barrier) {
+      // Spark's cache plans its entries again. The policies' own tables need no right of the
+      // reader.
+      uses.harmless(() -> need(Right.SELECT, barrier.table(), caller));
       return;
     }
     if (MetricViewNodes.isPlaceholder(plan) || MetricViewNodes.isResolved(plan)) {
@@ -313,7 +341,8 @@ public final class RequiredRights {
     if (plan instanceof Command
         || plan instanceof InsertIntoStatement
         || SparkClasses.STREAM_WRITE_NODES.contains(plan.getClass().getSimpleName())) {
-      addCommand(plan, plan.getClass().getSimpleName().replace("$", ""), caller);
+      String name = plan.getClass().getSimpleName().replace("$", "");
+      uses.inCommand(plan, name, () -> addCommand(plan, name, caller));
       return;
     }
     addRelation(plan, caller);
@@ -362,7 +391,7 @@ public final class RequiredRights {
       }
       return;
     }
-    table(view.desc(), Right.SELECT, caller);
+    uses.inView(() -> table(view.desc(), Right.SELECT, caller));
     boolean isChecked = grants.requiresRightsCheck(Caller.current());
     String owner =
         isChecked
@@ -408,6 +437,7 @@ public final class RequiredRights {
       add(plan, caller);
     }
     addCode(expression, caller);
+    uses.addExpression(expression);
     addAll(expression.children(), caller);
   }
 
@@ -432,12 +462,13 @@ public final class RequiredRights {
     if (plan instanceof LogicalRelation
         || plan instanceof HiveTableRelation
         || plan instanceof DataSourceV2Relation) {
-      target(plan, Demand.READ, caller);
+      uses.inRelation(plan, () -> target(plan, Demand.READ, caller));
     } else if (plan instanceof StreamingDataSourceV2ScanRelation microBatch) {
-      stream(microBatch.relation(), caller);
+      uses.inStream(() -> stream(microBatch.relation(), caller));
     } else if (plan instanceof WriteToMicroBatchDataSourceV1 batch
         && batch.catalogTable().isDefined()) {
-      table(batch.catalogTable().get(), Right.MODIFY, caller);
+      // The output mode was checked when the stream started.
+      uses.harmless(() -> table(batch.catalogTable().get(), Right.MODIFY, caller));
     } else if (plan instanceof DataSourceV2ScanRelation scan) {
       add((LogicalPlan) scan.relation(), caller);
     } else if (plan instanceof ResolvedTable
@@ -446,7 +477,7 @@ public final class RequiredRights {
       // The statement reads only the metadata of this table or view. That needs SELECT too.
       target(plan, Demand.READ, caller);
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
-      stream(plan, caller);
+      uses.inStream(() -> stream(plan, caller));
     } else if (plan instanceof LeafNode
         && plan.resolved()
         && !SparkClasses.LEAVES_WITHOUT_STORED_DATA.contains(plan.getClass().getSimpleName())) {
@@ -897,8 +928,15 @@ public final class RequiredRights {
       need(demand.right(), object, caller);
     } else if (demand.creates()) {
       writes.add(object);
-      need(Right.CREATE, object.parent(), caller);
+      needToCreate(object, caller);
     }
+  }
+
+  /** Libra asks for a right on the parent of a new object, but Ranger judges the new name. */
+  private void needToCreate(Securable object, Caller caller) {
+    demanded++;
+    needs.add(new RequiredRight(caller, Right.CREATE, object.parent()));
+    uses.add(new RequiredRight(caller, Right.CREATE, object));
   }
 
   /**
@@ -1029,7 +1067,7 @@ public final class RequiredRights {
     Securable.Kind kind = name.size() == 1 ? Securable.Kind.CATALOG : Securable.Kind.SCHEMA;
     Securable schema = Securable.catalogObject(kind, name, null);
     if (demand.creates()) {
-      need(Right.CREATE, schema.parent(), caller);
+      needToCreate(schema, caller);
     } else if (demand.right() != null) {
       need(demand.right(), schema, caller);
     }
@@ -1038,7 +1076,9 @@ public final class RequiredRights {
   /** Requires a right on an object. */
   public void need(Right right, Securable object, Caller caller) {
     demanded++;
-    needs.add(new RequiredRight(caller, right, object));
+    RequiredRight need = new RequiredRight(caller, right, object);
+    needs.add(need);
+    uses.add(need);
     if (object.kind() == Securable.Kind.TABLE) {
       (right == Right.SELECT ? reads : writes).add(object);
     }

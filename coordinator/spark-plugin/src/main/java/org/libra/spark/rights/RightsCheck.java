@@ -40,11 +40,6 @@ import org.sparkproject.connect.grpc.ServerCall;
  * execution, because a right may have been revoked since the analysis.
  */
 public record RightsCheck(SparkSession session) implements PlanRule {
-  private static final String ERROR_CLASS = "LIBRA_PERMISSION_DENIED";
-
-  /** The SQLSTATE for "insufficient privilege". */
-  private static final String SQL_STATE = "42501";
-
   /** What rights would refuse although no grant helps, as sentences. Only the mode report adds. */
   private static final Map<String, Boolean> NOT_GRANTABLE = BoundedMaps.withMaxSize(10);
 
@@ -65,6 +60,11 @@ public record RightsCheck(SparkSession session) implements PlanRule {
       return plan;
     }
     Grants grants = Grants.current();
+    // A step of a recursive query was checked with the query. It now has the tables of policies
+    // too.
+    if (isInExecution && grants.hasPolicies() && CallStack.isInRecursion()) {
+      return plan;
+    }
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
     recordAndCheck(needs, grants);
@@ -85,7 +85,9 @@ public record RightsCheck(SparkSession session) implements PlanRule {
   public static void checkTimeTravelSubquery(LogicalPlan plan, SparkSession session) {
     if (Grants.current().requiresRightsCheck(Caller.current())
         && CallStack.isInTimeTravelSubquery()) {
-      checkAnalyzedPlan(plan, session);
+      RequiredRights needs = new RequiredRights(session, Grants.current());
+      needs.addWithoutPolicies(plan, "in a subquery of TIMESTAMP AS OF", Caller.current());
+      refuse(needs, Grants.current());
     }
   }
 
@@ -206,7 +208,8 @@ public record RightsCheck(SparkSession session) implements PlanRule {
       return false;
     }
     OperationTracker.recordMissingRights(missing);
-    Errors.failCall(call, ERROR_CLASS, SQL_STATE, message(missing, caller));
+    Errors.failCall(
+        call, Errors.PERMISSION_DENIED, Errors.INSUFFICIENT_PRIVILEGE, message(missing, caller));
     return true;
   }
 
@@ -265,15 +268,10 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     }
   }
 
-  /** Returns a permission error that no grant can cure. */
-  public static RuntimeException denied(String message) {
-    return Errors.raise(ERROR_CLASS, SQL_STATE, message);
-  }
-
   /** Records the missing rights for Libra's report, and returns the permission error. */
   static RuntimeException denied(List<RequiredRight> missing, Caller caller) {
     OperationTracker.recordMissingRights(missing);
-    return denied(message(missing, caller));
+    return Errors.permissionDenied(message(missing, caller));
   }
 
   public static String message(List<RequiredRight> missing, Caller caller) {
@@ -301,6 +299,11 @@ public record RightsCheck(SparkSession session) implements PlanRule {
   }
 
   private static String helper(List<RequiredRight> missing, Caller caller) {
+    List<String> reasons =
+        missing.stream().flatMap(need -> need.object().reason().stream()).distinct().toList();
+    if (!reasons.isEmpty()) {
+      return String.join(" ", reasons);
+    }
     if (!missing.stream().allMatch(RequiredRight::isGrantable)) {
       return caller.hasReadOnlyToken()
           ? "The token is for reading only."

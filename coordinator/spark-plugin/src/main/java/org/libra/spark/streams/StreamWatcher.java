@@ -1,6 +1,5 @@
 package org.libra.spark.streams;
 
-import java.io.IOException;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -16,6 +15,8 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hooks;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.SparkThreads;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.protocol.OperationsReport.StreamProgress;
@@ -27,7 +28,7 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Accompanies one streaming query on a thread of its own: holds the lock of its checkpoint, and
- * reports its progress.
+ * reports its progress. It ends the query if a change of rights or policies forbids it.
  *
  * <p>The lock is taken when Spark has analyzed the query, before the first file of the checkpoint
  * is written. It is released when the query's thread has ended, or its start has failed. A listener
@@ -47,11 +48,17 @@ public final class StreamWatcher {
   private final Thread starter = Thread.currentThread();
   private final CheckpointLock lock = new CheckpointLock();
   private final ProgressReader progress = new ProgressReader();
+  private final Runnable checkRights;
+  private Grants checkedGrants;
   private volatile boolean isStartOver;
   private volatile StreamExecution query;
 
   private StreamWatcher(
-      SparkSession session, String checkpoint, BiConsumer<String, StreamProgress> reports) {
+      SparkSession session,
+      String checkpoint,
+      BiConsumer<String, StreamProgress> reports,
+      Runnable checkRights) {
+    this.checkRights = checkRights;
     this.session = session;
     this.checkpoint = checkpoint;
     this.reports = reports;
@@ -61,17 +68,30 @@ public final class StreamWatcher {
    * Gives each new streaming query a watcher.
    *
    * @param starts gets the plan of each query that may start
+   * @param check throws if the caller may no longer start a query with this plan
    * @param reports gets the id of the query's operation, and its progress: each second, and at the
    *     end
    */
   public static void install(
       Hooks hooks,
       BiConsumer<LogicalPlan, SparkSession> starts,
+      BiConsumer<LogicalPlan, SparkSession> check,
       BiConsumer<String, StreamProgress> reports) {
     hooks.checkAnalysis(
         (plan, session) -> {
           if (plan instanceof WriteToStream stream) {
-            new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports).start(stream);
+            Caller caller = Caller.current();
+            Runnable checkRights =
+                () ->
+                    caller.call(
+                        () ->
+                            session.withActive(
+                                () -> {
+                                  check.accept(plan, session);
+                                  return null;
+                                }));
+            new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports, checkRights)
+                .start(stream);
             starts.accept(plan, session);
             reportScope(stream);
           } else if (SparkThreads.isOfStream(Thread.currentThread())) {
@@ -172,16 +192,21 @@ public final class StreamWatcher {
     }
     try {
       lock.checkStillHeld();
-    } catch (IOException lost) {
-      // An operator took this process for dead. Without a cause, the stop would look like a
-      // success.
-      query.streamDeathCause_$eq(failure(lost));
+      Grants grants = Grants.current();
+      if (grants != checkedGrants) {
+        checkRights.run();
+        checkedGrants = grants;
+      }
+    } catch (Exception cause) {
+      // An operator took this process for dead, or the user has lost a right. Without a cause, the
+      // stop would look like a success.
+      query.streamDeathCause_$eq(failure(cause));
       query.stop();
     }
     return true;
   }
 
-  private StreamingQueryException failure(IOException cause) {
+  private StreamingQueryException failure(Exception cause) {
     Map<String, String> parameters =
         Map.of(
             "id",
@@ -189,7 +214,7 @@ public final class StreamWatcher {
             "runId",
             query.runId().toString(),
             "message",
-            cause.getMessage());
+            String.valueOf(cause.getMessage()));
     return new StreamingQueryException(
         "",
         cause,

@@ -168,6 +168,10 @@ public final class OperationTracker extends SparkListener {
     waits.keySet().forEach(id -> change(id, it -> it.coreWaitMs += time.toMillis()));
   }
 
+  static synchronized boolean hasPolicies(String id) {
+    return ALL.containsKey(id) && !ALL.get(id).policies.isEmpty();
+  }
+
   static synchronized long coreWaitMs(String id) {
     return ALL.containsKey(id) ? ALL.get(id).coreWaitMs : 0;
   }
@@ -175,6 +179,11 @@ public final class OperationTracker extends SparkListener {
   /** Records the tables that the current thread's operation reads and writes. */
   public static void recordTables(Set<String> reads, Set<String> writes) {
     change(DriverContext.operationId(), it -> it.recordTables(reads, writes));
+  }
+
+  /** Records that policies apply to the current thread's operation. Call this before its jobs. */
+  public static void recordPolicies(List<String> policies) {
+    change(DriverContext.operationId(), it -> it.policies.addAll(policies));
   }
 
   /**
@@ -282,6 +291,7 @@ public final class OperationTracker extends SparkListener {
     private long coreWaitMs;
     private final Set<String> reads = new TreeSet<>();
     private final Set<String> writes = new TreeSet<>();
+    private final Set<String> policies = new TreeSet<>();
     private final Set<RequiredRight> missing = new LinkedHashSet<>();
     private final LatestProgress streams = new LatestProgress();
     private LockWaitScope wait;
@@ -353,6 +363,7 @@ public final class OperationTracker extends SparkListener {
           wait == null ? null : wait.report(),
           List.copyOf(reads),
           List.copyOf(writes),
+          List.copyOf(policies),
           streams.toList(),
           missing.stream().map(RequiredRight::toMessage).toList());
     }

@@ -59,8 +59,23 @@ public final class ProfileCollector extends SparkListener {
   private static final int MAX_DESCRIPTION = 500;
   private static final String ROWS = "number of output rows";
 
-  /** The plans of each operation, as ids of Spark's SQL executions. */
-  private static final Map<String, Set<Long>> PLANS = BoundedMaps.withMaxSize(MAX_KEPT);
+  /**
+   * The plans of an operation.
+   *
+   * @param ids the ids of Spark's SQL executions
+   * @param hasPolicies whether counts and descriptions could tell about hidden rows
+   */
+  private record Executions(Set<Long> ids, boolean hasPolicies) {
+    static final Executions NONE = new Executions(Set.of(), false);
+
+    Executions union(Executions others) {
+      Set<Long> all = new TreeSet<>(ids);
+      all.addAll(others.ids);
+      return new Executions(all, hasPolicies || others.hasPolicies);
+    }
+  }
+
+  private static final Map<String, Executions> PLANS = BoundedMaps.withMaxSize(MAX_KEPT);
 
   /** The ids of the metrics that each stage has updated, by stage id. */
   private static final Map<Integer, Supplier<Set<Long>>> METRICS =
@@ -84,14 +99,11 @@ public final class ProfileCollector extends SparkListener {
   @Override
   public void onOtherEvent(SparkListenerEvent event) {
     if (event instanceof SparkListenerSQLExecutionStart start && start.jobGroupId().isDefined()) {
-      PLANS.merge(start.jobGroupId().get(), Set.of(start.executionId()), ProfileCollector::union);
+      String operation = start.jobGroupId().get();
+      Executions started =
+          new Executions(Set.of(start.executionId()), OperationTracker.hasPolicies(operation));
+      PLANS.merge(operation, started, Executions::union);
     }
-  }
-
-  private static Set<Long> union(Set<Long> some, Set<Long> others) {
-    Set<Long> all = new TreeSet<>(some);
-    all.addAll(others);
-    return all;
   }
 
   @Override
@@ -114,14 +126,21 @@ public final class ProfileCollector extends SparkListener {
 
   /**
    * Returns the plans and stages of an operation, except those that Spark has already discarded.
+   * Under a policy, it has only the names of the operators.
    */
   public static ProfileReport reportFor(String operation, SparkContext context) {
     List<List<Operator>> plans = new ArrayList<>();
     Set<Integer> stages = new TreeSet<>();
-    for (long id : PLANS.getOrDefault(operation, Set.of())) {
+    Executions executions = PLANS.getOrDefault(operation, Executions.NONE);
+    for (long id : executions.ids()) {
       SQLAppStatusStore store = SparkSession.getDefaultSession().get().sharedState().statusStore();
       Option<SQLExecutionUIData> plan = store.execution(id);
-      if (plan.isDefined()) {
+      if (plan.isDefined() && executions.hasPolicies()) {
+        plans.add(
+            operators(store.planGraph(id), Map.of(), Map.of()).stream()
+                .map(it -> new Operator(it.id(), it.name(), "", null, List.of(), it.inputs()))
+                .toList());
+      } else if (plan.isDefined()) {
         Map<Long, Set<Integer>> stagesOfMetrics = new HashMap<>();
         for (Object stage : CollectionConverters.asJava(plan.get().stages())) {
           stages.add((Integer) stage);

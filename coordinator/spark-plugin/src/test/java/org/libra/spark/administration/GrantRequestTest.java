@@ -17,7 +17,8 @@ class GrantRequestTest {
         () -> {
           try {
             GrantRequest.send(
-                new GrantMessages.Request("1", "ana", false, List.of(), List.of(), false, null));
+                new GrantMessages.Request(
+                    "1", "ana", false, List.of(), List.of(), false, null, null));
           } catch (InterruptedException stopped) {
             throw new IllegalStateException(stopped);
           }

@@ -1,31 +1,37 @@
-package org.libra.spark.rights;
+package org.libra.spark.nodes;
 
+import org.apache.spark.sql.catalyst.expressions.ArrayContains;
 import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.optimizer.ReplaceCurrentLike;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
+import org.apache.spark.sql.catalyst.util.GenericArrayData;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.execution.command.AlterViewAsCommand;
-import org.apache.spark.sql.execution.command.CreateViewCommand;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.unsafe.types.UTF8String;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
+import org.libra.spark.grants.Caller;
 
 /**
  * Keeps one user from getting another user's rows out of Spark's cache.
  *
  * <p>Spark looks up cached rows by plan before it evaluates {@code current_user()}, so all users of
  * a cached view would get the first user's rows. This rule replaces {@code current_user()}, {@code
- * current_schema()} and similar functions by literals before that lookup. Views without these
- * functions are still cached only once.
+ * is_member()} and similar functions by literals before that lookup. Views without these functions
+ * are still cached only once.
  */
 public record InlineCurrentUser(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
     // A view's definition must keep current_user(), so that each reader gets their own name.
-    boolean definesView = plan instanceof CreateViewCommand || plan instanceof AlterViewAsCommand;
-    if (definesView || !plan.containsPattern(TreePattern$.MODULE$.CURRENT_LIKE())) {
+    if (Plans.definesView(plan) || !plan.containsPattern(TreePattern$.MODULE$.CURRENT_LIKE())) {
       return plan;
     }
     return replace(plan, new ReplaceCurrentLike(session.sessionState().catalogManager()));
@@ -39,6 +45,19 @@ public record InlineCurrentUser(SparkSession session) implements PlanRule {
                 it ->
                     it instanceof SubqueryExpression subquery
                         ? (Expression) subquery.withNewPlan(replace(subquery.plan(), rule))
-                        : it));
+                        : it instanceof IsMember test ? forCaller(test) : it));
+  }
+
+  private static Expression forCaller(IsMember test) {
+    Caller caller = Caller.current();
+    if (!caller.hasAllGroups()) {
+      throw Errors.permissionDenied(
+          caller.name()
+              + " is in too many groups for is_member(): their names do not fit into a request to"
+              + " Spark. A policy can name groups with TO and EXCEPT instead.");
+    }
+    Object[] groups = caller.groups().stream().sorted().map(UTF8String::fromString).toArray();
+    DataType type = DataTypes.createArrayType(DataTypes.StringType, false);
+    return new ArrayContains(new Literal(new GenericArrayData(groups), type), test.group());
   }
 }

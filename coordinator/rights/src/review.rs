@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{Grant, ObjectKind, Right, RightsMode};
-use libra_proto::types::EVERYONE;
+use libra_proto::types::{EVERYONE, GrantError, RANGER_DECIDES};
 
 /// Maximum number of grants that a message names.
 const MAX_NAMED: usize = 5;
@@ -21,9 +21,32 @@ pub struct AskedGrant {
     pub is_part_of_all: bool,
 }
 
+impl AskedGrant {
+    /// Reads a grant of an SQL statement. `users` are the names that the statement marks with the word `USER`.
+    ///
+    /// # Errors
+    /// When the name is empty or not allowed.
+    pub fn of_statement(
+        mut grant: Grant,
+        users: &[String],
+        is_part_of_all: bool,
+    ) -> Result<Self, GrantError> {
+        let to = match users.contains(&grant.to) {
+            true => format!("user:{}", grant.to),
+            false => grant.to,
+        };
+        grant.to = Grant::parse_principal(&to)?;
+        Ok(Self {
+            grant,
+            names_user: Grant::names_user(&to),
+            is_part_of_all,
+        })
+    }
+}
+
 /// The users and groups that Libra knows. Users of an identity provider are known only after their first statement.
 #[derive(Debug)]
-pub(crate) struct Principals {
+pub struct Principals {
     /// False if nobody logs in. Then Libra knows no names, and doubts none.
     users_log_in: bool,
     users: BTreeMap<String, User>,
@@ -37,7 +60,7 @@ struct User {
 }
 
 impl Principals {
-    pub(crate) fn new(users_log_in: bool) -> Self {
+    pub fn new(users_log_in: bool) -> Self {
         Self {
             users_log_in,
             users: BTreeMap::new(),
@@ -46,23 +69,23 @@ impl Principals {
     }
 
     /// Adds a user, or adds groups and a role to a known one.
-    pub(crate) fn add_user(&mut self, name: &str, groups: &[String], is_admin: bool) {
+    pub fn add_user(&mut self, name: &str, groups: &[String], is_admin: bool) {
         self.add_groups(groups);
         let user = self.users.entry(name.to_owned()).or_default();
         user.groups.extend_from_slice(groups);
         user.is_admin |= is_admin;
     }
 
-    pub(crate) fn add_groups(&mut self, groups: &[String]) {
+    pub fn add_groups(&mut self, groups: &[String]) {
         self.groups.extend(groups.iter().cloned());
     }
 
-    pub(crate) fn has_group(&self, name: &str) -> bool {
+    pub fn has_group(&self, name: &str) -> bool {
         self.groups.contains(name)
     }
 
     /// Says why a grant probably helps nobody. `None` if Libra knows its user or group.
-    pub(crate) fn doubt(&self, grant: &Grant) -> Option<String> {
+    pub fn doubt(&self, grant: &Grant) -> Option<String> {
         let name = &grant.to;
         if !self.users_log_in || name == EVERYONE {
             return None;
@@ -86,24 +109,25 @@ impl Principals {
 }
 
 /// What is known when rights on one object change.
-pub(crate) struct Review<'a> {
-    pub(crate) granted: Vec<&'a Grant>,
+pub struct Review<'a> {
+    pub granted: Vec<&'a Grant>,
     /// The owners of the object and of its schema, each as a grant of `OWN`. `None` if Spark has not told them.
-    pub(crate) owners: Option<&'a [Grant]>,
+    pub owners: Option<&'a [Grant]>,
     /// Whether Spark has said that the object does not exist.
-    pub(crate) is_unknown_object: bool,
-    pub(crate) principals: &'a Principals,
-    pub(crate) mode: RightsMode,
+    pub is_unknown_object: bool,
+    pub principals: &'a Principals,
+    pub mode: RightsMode,
+    pub has_ranger: bool,
 }
 
 /// The result of a review.
 #[derive(Debug, Default)]
-pub(crate) struct Reviewed {
+pub struct Reviewed {
     /// The asked grants, each with the user or group that is meant.
-    pub(crate) meant: Vec<Grant>,
+    pub meant: Vec<Grant>,
     /// The grants to add or to remove.
-    pub(crate) changes: Vec<Grant>,
-    pub(crate) warnings: Vec<String>,
+    pub changes: Vec<Grant>,
+    pub warnings: Vec<String>,
 }
 
 impl Reviewed {
@@ -115,7 +139,7 @@ impl Reviewed {
 }
 
 impl Review<'_> {
-    pub(crate) fn grant(&self, asked: &[AskedGrant]) -> Reviewed {
+    pub fn grant(&self, asked: &[AskedGrant]) -> Reviewed {
         let mut reviewed = Reviewed::default();
         for asked in asked {
             let grant = self.meant(asked);
@@ -136,10 +160,34 @@ impl Review<'_> {
         reviewed
     }
 
+    /// Finds the users and groups that the names of a policy mean, as for a grant. Adds doubts to `warnings`.
+    pub fn names_of_policy(&self, asked: &[AskedGrant], warnings: &mut Vec<String>) -> Vec<String> {
+        let mut names = Vec::new();
+        for asked in asked {
+            let meant = self.meant(asked);
+            let name = &meant.to;
+            if names.contains(name) {
+                continue;
+            }
+            if let Some(doubt) = self.principals.doubt(&meant) {
+                warnings.push(format!(
+                    "{doubt}. The policy names it all the same; check the name."
+                ));
+            }
+            if !asked.names_user && name != EVERYONE && self.principals.groups.contains(name) {
+                warnings.push(format!(
+                    "`{name}` is a user and a group. The policy names the user; `GROUP {name}` names the group."
+                ));
+            }
+            names.push(meant.to);
+        }
+        names
+    }
+
     /// # Errors
     /// A message, if one of the revocations takes no grant away while the right stays or a name is unknown, or if it
     /// would take `OWN` from the object's owner.
-    pub(crate) fn revocation(&self, asked: &[AskedGrant]) -> Result<Reviewed, String> {
+    pub fn revocation(&self, asked: &[AskedGrant]) -> Result<Reviewed, String> {
         let mut reviewed = Reviewed::default();
         let taken: Vec<Vec<&Grant>> = asked.iter().map(|it| self.taken_by(it)).collect();
         let mut remaining = self.granted.clone();
@@ -162,7 +210,17 @@ impl Review<'_> {
             let parts = self.partial_sources(&grant, &remaining, taken.is_empty());
             let sources =
                 whole.or(parts.map(|it| format!("Narrower grants are not affected: {it}.")));
-            if taken.is_empty() {
+            if self.has_ranger && grant.right().is_left_to_ranger() {
+                if taken.is_empty() {
+                    return Err(format!(
+                        "Nothing was revoked. There is no grant {}. {RANGER_DECIDES}, so change its policies.",
+                        grant.text()
+                    ));
+                }
+                reviewed.warn(format!(
+                    "Libra's grant is revoked, but it did not count. {RANGER_DECIDES}."
+                ));
+            } else if taken.is_empty() {
                 let absent = format!("There is no grant {}.", grant.text());
                 let doubt = self.doubts(&grant).next().map(|doubt| format!("{doubt}."));
                 if let Some(why) = sources.or(doubt).or_else(|| self.unknown_owner(&grant)) {
@@ -352,6 +410,7 @@ mod tests {
             is_unknown_object: false,
             principals: &principals,
             mode: RightsMode::On,
+            has_ranger: false,
         })
     }
 

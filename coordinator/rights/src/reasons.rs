@@ -8,10 +8,10 @@ use libra_api::{Reason, ReasonKind};
 use libra_proto::registry::{Grant, Right, StatementAccess};
 use libra_proto::types::EVERYONE;
 
-use crate::auth::grant_review::contains;
+use crate::review::contains;
 
 /// What can give rights.
-pub(super) struct Sources {
+pub struct Sources {
     is_enforced: bool,
     /// Each owner as a grant of `OWN`.
     owners: Vec<Grant>,
@@ -19,13 +19,13 @@ pub(super) struct Sources {
 }
 
 /// Whether a grant gives `right` on the object of `object`. `None` matches all.
-pub(super) fn gives(grant: &Grant, right: Option<Right>, object: Option<&Grant>) -> bool {
+pub fn gives(grant: &Grant, right: Option<Right>, object: Option<&Grant>) -> bool {
     right.is_none_or(|right| [right, Right::Own].contains(&grant.right()))
         && object.is_none_or(|object| contains(grant, object))
 }
 
 impl Sources {
-    pub(super) fn new(is_enforced: bool, owners: Vec<Grant>, grants: Vec<Grant>) -> Self {
+    pub fn new(is_enforced: bool, owners: Vec<Grant>, grants: Vec<Grant>) -> Self {
         let mut by_grantee: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for grant in grants {
             by_grantee.entry(grant.to.clone()).or_default().push(grant);
@@ -38,14 +38,14 @@ impl Sources {
     }
 
     /// The users who own something or have a grant of their own. Libra need not know them.
-    pub(super) fn named_users(&self) -> impl Iterator<Item = &String> {
+    pub fn named_users(&self) -> impl Iterator<Item = &String> {
         let grants = self.by_grantee.values().flatten().chain(&self.owners);
         grants
             .filter(|it| it.group().is_none() && it.to != EVERYONE)
             .map(|it| &it.to)
     }
 
-    pub(super) fn reasons(&self, user: &str, access: &StatementAccess) -> Vec<Reason> {
+    pub fn reasons(&self, user: &str, access: &StatementAccess) -> Vec<Reason> {
         let mut reasons = Vec::new();
         if !self.is_enforced {
             let text = "the setting `rights` is not `on`, so everybody may use all tables";

@@ -1,0 +1,82 @@
+//! Checks the copy of Ranger's policies, and names who can get around policies.
+
+use libra_proto::admin::RangerStatus;
+use libra_proto::types::EVERYONE;
+
+use super::{Check, Facts, Findings, Severity, listed};
+
+/// An older copy is a problem. It is three times the longest interval between polls.
+const MAX_AGE_MS: u64 = 900_000;
+
+pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
+    let Some(status) = &facts.policies else {
+        return;
+    };
+    for (right, holders, how) in [
+        ("CODE", &status.with_code, "with their own programs"),
+        ("PATH", &status.with_path, "if the path has a table's files"),
+    ] {
+        if !holders.is_empty() {
+            let is_public = holders.iter().any(|it| it == EVERYONE);
+            findings.add(
+                Check::Policies,
+                if is_public { Severity::Warning } else { Severity::Note },
+                None,
+                format!("those with the right {right} get around policies {how}: {}", listed(holders)),
+                format!("revoke {right} from all who must not see hidden rows and values. `libra admin rights list` shows the grants"),
+            );
+        }
+    }
+    if let Some(ranger) = &status.ranger {
+        judge_ranger(ranger, findings);
+    }
+}
+
+fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
+    let source = format!("Ranger's service {} at {}", ranger.service, ranger.url);
+    let error = match ranger.error.as_str() {
+        "" => "No poll has reported an error".to_owned(),
+        error => format!("The last poll has failed: {error}"),
+    };
+    let mut add = |severity, what: String, next: &str| {
+        findings.add(Check::Policies, severity, None, what, next)
+    };
+    let cure = "check that Ranger runs, and libra.ranger on all nodes";
+    match ranger.age_ms {
+        None => add(
+            Severity::Problem,
+            format!("Libra has no copy of {source}, so it allows nothing on tables. {error}"),
+            cure,
+        ),
+        Some(age_ms) if age_ms > MAX_AGE_MS || !ranger.error.is_empty() => add(
+            if age_ms > MAX_AGE_MS {
+                Severity::Problem
+            } else {
+                Severity::Warning
+            },
+            format!(
+                "the copy of {source} was last confirmed {} s ago, and still decides. {error}",
+                age_ms / 1_000
+            ),
+            cure,
+        ),
+        Some(_) => {}
+    }
+    if !ranger.differing_nodes.is_empty() {
+        add(
+            Severity::Warning,
+            format!(
+                "{source} decides on all nodes, but these have another libra.ranger, or none: {}",
+                listed(&ranger.differing_nodes)
+            ),
+            "give all nodes the same libra.ranger, and restart them",
+        );
+    }
+    if ranger.only_reports {
+        add(
+            Severity::Warning,
+            "the setting `rights` is `report`, so Ranger's policies refuse nothing".to_owned(),
+            "libra admin settings set rights on",
+        );
+    }
+}

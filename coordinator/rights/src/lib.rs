@@ -1,0 +1,11 @@
+//! The rules about rights that need no registry and no Spark: what a name in a grant or a policy means, why a user has a
+//! right, and which downloads from Ranger are good.
+//!
+//! PURE: the functions get grants, users, groups and texts.
+
+pub mod ranger;
+mod reasons;
+mod review;
+
+pub use reasons::{Sources, gives};
+pub use review::{AskedGrant, Principals, Review, Reviewed};

@@ -1,0 +1,249 @@
+package org.libra.spark.administration;
+
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Locale;
+import java.util.Set;
+import java.util.UUID;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.Row;
+import org.apache.spark.sql.RowFactory;
+import org.apache.spark.sql.catalyst.parser.ParserInterface;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.common.OwnStatements;
+import org.libra.spark.common.Plans;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Policy;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import org.libra.spark.policies.ApplyPolicies;
+import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.rights.CatalogLookupResult;
+import org.libra.spark.rights.RightsCheck;
+
+/**
+ * Adds the following statements to Spark SQL.
+ *
+ * <pre>
+ * CREATE [OR REPLACE] POLICY name ON [TABLE] table
+ *     {ROW FILTER (condition) | COLUMN MASK column USING (value) | HIDE COLUMNS (column [, …])}
+ *     [TO [GROUP | USER] name [, …]] [EXCEPT [GROUP | USER] name [, …]]
+ * DROP POLICY [IF EXISTS] name ON [TABLE] table
+ * SHOW POLICIES [ON [TABLE] table] [FOR USER name]
+ * </pre>
+ */
+public final class PolicyStatements extends StatementParser {
+  private static final String SYNTAX =
+      "CREATE [OR REPLACE] POLICY name ON TABLE table {ROW FILTER (condition) | COLUMN MASK column"
+          + " USING (value) | HIDE COLUMNS (columns)} [TO names] [EXCEPT names], DROP POLICY [IF"
+          + " EXISTS] name ON TABLE table, or SHOW POLICIES [ON TABLE table] [FOR USER name]";
+
+  private static final Pattern FIRST_WORDS =
+      Pattern.compile(
+          "~(?:CREATE\\b~(?:OR\\b~REPLACE\\b~)?POLICY|DROP\\b~POLICY|SHOW\\b~POLICIES)\\b"
+              .replace("~", BETWEEN),
+          Pattern.CASE_INSENSITIVE);
+
+  /** Matches a parenthesis, or a part of Spark SQL in which parentheses do not count. */
+  private static final Pattern PARENTHESIS_OR_QUOTED =
+      Pattern.compile(
+          "(?s)[()]|\\b[rR]'[^']*+'|\\b[rR]\"[^\"]*+\"|'(?:[^'\\\\]++|\\\\.)*+'"
+              + "|\"(?:[^\"\\\\]++|\\\\.)*+\"|`[^`]*+`|--[^\\n]*+|/\\*.*?\\*/");
+
+  private static final List<String> COLUMNS =
+      List.of("Table", "Policy", "Kind", "Columns", "Expression", "To", "Except", "Author");
+
+  /** The text inside the statement's parentheses, which Spark's parser reads. */
+  private final String enclosed;
+
+  private final List<String> usersByKeyword = new ArrayList<>();
+
+  private PolicyStatements(String outside, String enclosed, SparkSession session) {
+    super(outside, SYNTAX, session);
+    this.enclosed = enclosed;
+  }
+
+  /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
+  public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
+    return OwnStatements.addTo(parser, FIRST_WORDS, text -> of(text, session).parse());
+  }
+
+  /** Takes the text out of the first pair of parentheses. */
+  private static PolicyStatements of(String text, SparkSession session) {
+    Matcher part = PARENTHESIS_OR_QUOTED.matcher(text);
+    int start = 0;
+    int depth = 0;
+    while (part.find()) {
+      if (part.group().equals("(") && depth++ == 0) {
+        start = part.end();
+      } else if (part.group().equals(")") && --depth == 0) {
+        String outside = text.substring(0, start) + text.substring(part.start());
+        return new PolicyStatements(outside, text.substring(start, part.start()).strip(), session);
+      }
+    }
+    return new PolicyStatements(text, "", session);
+  }
+
+  private LogicalPlan parse() {
+    if (skip("SHOW")) {
+      return show();
+    }
+    if (skip("DROP")) {
+      return drop();
+    }
+    expect("CREATE");
+    boolean replaces = skip("OR") && skip("REPLACE");
+    expect("POLICY");
+    String name = lowerCaseName();
+    expect("ON");
+    Securable table = table();
+    Policy.Kind kind;
+    List<String> columns = List.of();
+    if (skip("ROW")) {
+      expect("FILTER");
+      kind = Policy.Kind.ROW_FILTER;
+    } else if (skip("COLUMN")) {
+      expect("MASK");
+      kind = Policy.Kind.COLUMN_MASK;
+      columns = List.of(lowerCaseName());
+      expect("USING");
+    } else {
+      expect("HIDE");
+      expect("COLUMNS");
+      kind = Policy.Kind.HIDE_COLUMNS;
+      columns = new PolicyStatements(enclosed, "", session).columns();
+    }
+    expect("(");
+    expect(")");
+    List<String> to = skip("TO") ? principals() : List.of("everyone");
+    List<String> except = skip("EXCEPT") ? principals() : List.of();
+    expectEnd();
+    String expression = kind == Policy.Kind.HIDE_COLUMNS ? "" : enclosed;
+    return change(
+        replaces ? "REPLACE" : "CREATE",
+        new Policy(table, name, kind, columns, expression, to, except, Caller.current().name()));
+  }
+
+  private LogicalPlan drop() {
+    expect("POLICY");
+    boolean ifExists = skip("IF");
+    if (ifExists) {
+      expect("EXISTS");
+    }
+    String name = lowerCaseName();
+    expect("ON");
+    Securable table = table();
+    expectEnd();
+    return change(
+        ifExists ? "DROP_IF_EXISTS" : "DROP",
+        new Policy(
+            table,
+            name,
+            Policy.Kind.ROW_FILTER,
+            List.of(),
+            "",
+            List.of(),
+            List.of(),
+            Caller.current().name()));
+  }
+
+  private LogicalPlan change(String action, Policy policy) {
+    RightsCheck.requireOwnership(policy.table(), session);
+    return Plans.command(
+        "POLICY",
+        (command, options) -> {
+          if (!action.startsWith("DROP")) {
+            ApplyPolicies.checkNewPolicy(policy, session);
+          }
+          GrantMessages.Request request =
+              new GrantMessages.Request(
+                  UUID.randomUUID().toString(),
+                  Caller.current().name(),
+                  false,
+                  List.of(),
+                  usersByKeyword,
+                  false,
+                  CatalogLookupResult.lookUp(policy.table(), session).toMessage(),
+                  new GrantMessages.PolicyChange(action, policy.toMessage()));
+          return GrantRequest.execute(request, "SHOW POLICIES");
+        });
+  }
+
+  /** Lists the policies of the tables that the caller owns, and those that bind the caller. */
+  private LogicalPlan show() {
+    expect("POLICIES");
+    Securable table = skip("ON") ? table() : null;
+    String name = skip("FOR") ? user() : null;
+    expectEnd();
+    Grants grants = Grants.current();
+    Caller caller = Caller.current();
+    Caller user = name == null || name.equals(caller.name()) ? caller : grants.lookUpUser(name);
+    List<Row> rows = new ArrayList<>();
+    for (Policy policy : table == null ? grants.allPolicies : grants.policiesOn(table)) {
+      boolean isVisible = owns(caller, policy) || (user == caller && policy.names(caller));
+      if (isVisible && (name == null || (policy.names(user) && !owns(user, policy)))) {
+        rows.add(
+            RowFactory.create(
+                policy.table().fullName(),
+                policy.name(),
+                policy.kind().name().replace('_', ' '),
+                String.join(", ", policy.columns()),
+                policy.expression(),
+                String.join(", ", policy.to()),
+                String.join(", ", policy.except()),
+                policy.author()));
+      }
+    }
+    if (grants.ranger != null) {
+      rows.add(
+          RowFactory.create(
+              "", "", "", "", "Warning: the policies of Ranger are not listed", "", "", ""));
+    }
+    return Plans.rows(rows, COLUMNS, session);
+  }
+
+  private boolean owns(Caller user, Policy policy) {
+    return Grants.current()
+            .allows(new RequiredRight(user.withFullToken(), Right.OWN, policy.table()))
+        || CatalogLookupResult.lookUp(policy.table(), session).owners().stream()
+            .anyMatch(owner -> owner.principal().equals(user.name()));
+  }
+
+  private Securable table() {
+    Securable table = object();
+    if (table.kind() != Securable.Kind.TABLE) {
+      throw wrong(table + " in place of a table");
+    }
+    return table;
+  }
+
+  private List<String> columns() {
+    Set<String> columns = new LinkedHashSet<>();
+    do {
+      columns.add(lowerCaseName());
+    } while (skip(","));
+    expectEnd();
+    return List.copyOf(columns);
+  }
+
+  private List<String> principals() {
+    List<String> names = new ArrayList<>();
+    do {
+      GrantChange.Principal principal = principal();
+      names.add(principal.name());
+      if (principal.isUser()) {
+        usersByKeyword.add(principal.name());
+      }
+    } while (skip(","));
+    return names;
+  }
+
+  private String lowerCaseName() {
+    return unquoted(next()).toLowerCase(Locale.ROOT);
+  }
+}

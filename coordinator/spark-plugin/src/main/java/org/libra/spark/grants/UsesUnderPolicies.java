@@ -1,0 +1,154 @@
+package org.libra.spark.grants;
+
+import java.util.Locale;
+import java.util.Set;
+import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.expressions.AttributeSet;
+import org.apache.spark.sql.catalyst.plans.logical.AppendData;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.streaming.OutputMode;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.compat.TableFormats;
+import scala.Tuple2;
+
+/**
+ * Says what a user whom a policy binds may do with the table: query it, describe its columns, cache
+ * it and append to it. All other uses could show hidden rows, delete them, or store masks as data.
+ *
+ * <p>Each method returns null for an allowed use. Otherwise it returns words that complete the
+ * sentence "bob may not use hr.pay …".
+ */
+public final class UsesUnderPolicies {
+  /** The commands that are allowed, unless one of their fields asks for more. */
+  private static final Set<String> COMMANDS =
+      Set.of(
+          "AppendData",
+          "CacheTable",
+          "CreateDataSourceTableAsSelectCommand",
+          "CreateDeltaTableCommand",
+          "CreateHiveTableAsSelectCommand",
+          "DescribeColumn",
+          "DescribeColumnCommand",
+          "DescribeRelation",
+          "DescribeTableCommand",
+          "InsertIntoDataSourceCommand",
+          "InsertIntoHadoopFsRelationCommand",
+          "InsertIntoHiveTable",
+          "RefreshTable",
+          "RefreshTableCommand",
+          "SaveAsV1TableCommand",
+          "ShowColumns",
+          "ShowColumnsCommand",
+          "ShowDeltaTableColumnsCommand",
+          "UncacheTable",
+          "WriteToMicroBatchDataSource",
+          "WriteToStream");
+
+  /** Spark adds these options itself: the folder, and one for Hive's Parquet tables. */
+  private static final Set<String> OPTIONS_OF_SPARK = Set.of("path", "mergeschema");
+
+  private UsesUnderPolicies() {}
+
+  /** Judges what a command does with its target. */
+  public static String refusalOfCommand(LogicalPlan command, String name) {
+    if (command instanceof AppendData append && isMerge(append)) {
+      return "with MERGE";
+    }
+    if (!COMMANDS.contains(name)) {
+      return "with " + name;
+    }
+    if (Boolean.TRUE.equals(Plans.field(command, "isExtended"))
+        || (Plans.field(command, "partitionSpec") instanceof scala.collection.Map<?, ?> partition
+            && partition.nonEmpty())) {
+      return "with DESCRIBE EXTENDED or PARTITION";
+    }
+    boolean overwrites =
+        Boolean.TRUE.equals(Plans.field(command, "overwrite"))
+            || (Plans.field(command, "mode") instanceof SaveMode mode && mode != SaveMode.Append)
+            || OutputMode.Complete().equals(Plans.field(command, "outputMode"))
+            || (command instanceof AppendData append
+                && append.writeOptions().keys().exists(key -> key.matches("(?is)replace.*")));
+    return overwrites ? "with an overwrite" : null;
+  }
+
+  /**
+   * Spark turns a MERGE that only inserts into an append, which would miss the keys of hidden rows.
+   * Only that append reads the very relation that it writes; a query has a copy with other ids.
+   */
+  private static boolean isMerge(AppendData append) {
+    AttributeSet target = ((LogicalPlan) append.table()).outputSet();
+    return append.query().collectLeaves().exists(leaf -> leaf.output().exists(target::contains));
+  }
+
+  /** Judges a relation that reads this table. Policies fit only its plain, present rows. */
+  public static String refusalOfRelation(LogicalPlan relation, Securable table) {
+    if (relation.isStreaming()) {
+      return "in a stream";
+    }
+    if (relation.output().exists(it -> it.metadata().contains("__metadata_col"))) {
+      return "with its metadata columns";
+    }
+    if (relation instanceof HiveTableRelation) {
+      return null;
+    }
+    if (relation instanceof LogicalRelation it && it.catalogTable().isDefined()) {
+      if (it.relation() instanceof HadoopFsRelation files) {
+        return refusalOfFiles(files, it.catalogTable().get());
+      }
+      return it.relation() instanceof JDBCRelation ? null : "as " + nameOf(it.relation());
+    }
+    if (relation instanceof DataSourceV2Relation it
+        && it.catalog().isDefined()
+        && it.identifier().isDefined()) {
+      if (!Securable.table(it.catalog().get(), it.identifier().get(), null)
+          .name()
+          .equals(table.name())) {
+        return "through a metadata table, a branch or a tag";
+      }
+      if (it.timeTravelSpec().isDefined()) {
+        return "with time travel";
+      }
+      if (!it.options().isEmpty()) {
+        return "with read options";
+      }
+      boolean isKnown =
+          TableFormats.isIcebergTable(it.table()) || SparkClasses.isBuiltIn(it.table().getClass());
+      return isKnown ? null : "as " + nameOf(it.table());
+    }
+    return "as "
+        + (relation instanceof LogicalRelation it ? nameOf(it.relation()) : relation.nodeName());
+  }
+
+  private static String refusalOfFiles(HadoopFsRelation files, CatalogTable entry) {
+    if (TableFormats.isDeltaObject(files.location())
+        && !TableFormats.isLatestDeltaVersion(files.location())) {
+      return "with time travel";
+    }
+    boolean hasOwnOptions =
+        files
+            .options()
+            .forall(
+                option ->
+                    OPTIONS_OF_SPARK.contains(option._1().toLowerCase(Locale.ROOT))
+                        || has(entry.storage().properties(), option)
+                        || has(entry.properties(), option));
+    return hasOwnOptions ? null : "with read options";
+  }
+
+  private static boolean has(
+      scala.collection.Map<String, String> properties, Tuple2<String, String> option) {
+    return properties.exists(
+        it -> it._1().equalsIgnoreCase(option._1()) && it._2().equals(option._2()));
+  }
+
+  private static String nameOf(Object source) {
+    return source.getClass().getSimpleName();
+  }
+}

@@ -1,0 +1,174 @@
+package org.libra.spark.policies;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import org.apache.spark.sql.catalyst.analysis.AnalysisContext$;
+import org.apache.spark.sql.catalyst.analysis.SQLScalarFunction;
+import org.apache.spark.sql.catalyst.analysis.SQLTableFunction;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
+import org.apache.spark.sql.catalyst.expressions.Alias;
+import org.apache.spark.sql.catalyst.expressions.Attribute;
+import org.apache.spark.sql.catalyst.expressions.Cast;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.NamedExpression;
+import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
+import org.apache.spark.sql.catalyst.plans.logical.Filter;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.Project;
+import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
+import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias$;
+import org.apache.spark.sql.catalyst.plans.logical.UnresolvedWith;
+import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CommandExecutionMode;
+import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.types.DataType;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CaseClass;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Policy;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Securable;
+import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.rights.RightsCheck;
+import scala.Option;
+import scala.collection.immutable.Seq;
+
+/**
+ * Resolves the text of a filter or mask.
+ *
+ * <p>This happens in a session that no user can reach. So the reader's temporary views, functions,
+ * variables and settings cannot change what the text means.
+ */
+final class PolicyExpressions {
+  /** Ranger's policies have no author. Its administrators may read all tables. */
+  private static final Caller RANGER = new Caller("", List.of(""), true, true, false, false);
+
+  private static SparkSession cleanSession;
+
+  private PolicyExpressions() {}
+
+  private static synchronized SparkSession cleanSession() {
+    SparkSession first = SparkSession.getDefaultSession().get();
+    if (cleanSession == null || cleanSession.sparkContext() != first.sparkContext()) {
+      cleanSession = first.newSession();
+    }
+    return cleanSession;
+  }
+
+  /**
+   * Returns the expression of a policy over these columns. It never fails on a row.
+   *
+   * @param type the type of the masked column; null for a filter
+   * @throws IllegalArgumentException if a policy may not do what the text does. Spark's errors and
+   *     those of the author's rights pass unchanged
+   */
+  static Expression resolve(Policy policy, Seq<Attribute> columns, DataType type) {
+    Caller author =
+        policy.author().isEmpty() ? RANGER : Grants.current().lookUpUser(policy.author());
+    SparkSession session = cleanSession();
+    // A new context keeps the names of an enclosing view and the variables of a script out.
+    return author.call(
+        () ->
+            session.withActive(
+                () ->
+                    SQLConf.withExistingConf(
+                        session.sessionState().conf(),
+                        () ->
+                            AnalysisContext$.MODULE$.withNewAnalysisContext(
+                                () ->
+                                    Errors.orThrow(
+                                        () -> resolve(policy, columns, type, session))))));
+  }
+
+  private static Expression resolve(
+      Policy policy, Seq<Attribute> columns, DataType type, SparkSession session) throws Exception {
+    List<String> table = policy.table().name();
+    LogicalPlan rows =
+        SubqueryAlias$.MODULE$.apply(
+            Plans.seq(table), LocalRelation.fromExternalRows(columns, Plans.seq(List.of())));
+    Expression parsed = session.sessionState().sqlParser().parseExpression(policy.expression());
+    LogicalPlan query =
+        type == null
+            ? new Filter(parsed, rows)
+            : new Project(
+                Plans.seq(
+                    List.of(
+                        Plans.alias(
+                            new Cast(parsed, type, Option.empty()),
+                            "mask",
+                            NamedExpression.newExprId()))),
+                rows);
+    LogicalPlan analyzed =
+        session
+            .sessionState()
+            .executePlan(qualified(query, table), CommandExecutionMode.SKIP())
+            .analyzed();
+    check(analyzed, table, session);
+    Expression expression = analyzed.expressions().head();
+    return SafeExpressions.withoutErrors(expression instanceof Alias it ? it.child() : expression);
+  }
+
+  /** Looks for a table without a schema in the schema of the policy's table. */
+  private static LogicalPlan qualified(LogicalPlan query, List<String> table) {
+    return query.transformUpWithSubqueries(
+        new PlanRewrite<LogicalPlan>(
+            node -> {
+              require(!(node instanceof UnresolvedWith), "WITH");
+              if (!(node instanceof UnresolvedRelation it
+                  && it.multipartIdentifier().size() == 1)) {
+                return node;
+              }
+              List<String> name = new ArrayList<>(table.subList(0, table.size() - 1));
+              name.add(it.multipartIdentifier().head());
+              return CaseClass.copy(it, "multipartIdentifier", Plans.seq(name));
+            }));
+  }
+
+  private static void check(LogicalPlan query, List<String> ownTable, SparkSession session) {
+    Grants grants = Grants.current();
+    RequiredRights needs = new RequiredRights(session, grants);
+    needs.add(query, Caller.current());
+    require(!needs.runsCode(), "code");
+    for (LogicalPlan node : Plans.allNodes(query)) {
+      require(!(node instanceof View), "a view");
+      require(
+          !(node instanceof SQLTableFunction)
+              && !Plans.hasExpression(node, PolicyExpressions::isUserFunction),
+          "a function that is not built in");
+      require(!Plans.hasExpression(node, it -> !it.deterministic()), "a random value");
+      Optional<Securable> table = needs.uses().tableOf(node);
+      require(
+          table
+              .filter(it -> it.name().equals(ownTable) || !grants.policiesOn(it).isEmpty())
+              .isEmpty(),
+          "a table with policies");
+    }
+    require(
+        (query instanceof Filter || query instanceof Project)
+            && query.expressions().size() == 1
+            && query.children().head() instanceof SubqueryAlias,
+        "an aggregate, a window or a generator outside of a subquery");
+    // The analysis does not check the rights inside a command or a view of the reader.
+    List<RequiredRight> missing = needs.missing();
+    if (!missing.isEmpty()) {
+      throw Errors.permissionDenied(RightsCheck.message(missing, Caller.current()));
+    }
+  }
+
+  private static boolean isUserFunction(Expression expression) {
+    return expression instanceof SQLScalarFunction || expression instanceof UserDefinedExpression;
+  }
+
+  private static void require(boolean isAbsent, String what) {
+    if (!isAbsent) {
+      throw new IllegalArgumentException(
+          "it uses " + what + "; allowed are built-in functions, and tables without policies");
+    }
+  }
+}

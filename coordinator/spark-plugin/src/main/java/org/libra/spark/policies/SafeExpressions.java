@@ -1,0 +1,136 @@
+package org.libra.spark.policies;
+
+import java.util.Set;
+import org.apache.spark.sql.catalyst.expressions.And;
+import org.apache.spark.sql.catalyst.expressions.Attribute;
+import org.apache.spark.sql.catalyst.expressions.AttributeReference;
+import org.apache.spark.sql.catalyst.expressions.Cast;
+import org.apache.spark.sql.catalyst.expressions.Contains;
+import org.apache.spark.sql.catalyst.expressions.EndsWith;
+import org.apache.spark.sql.catalyst.expressions.EqualNullSafe;
+import org.apache.spark.sql.catalyst.expressions.EqualTo;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.Generator;
+import org.apache.spark.sql.catalyst.expressions.GetStructField;
+import org.apache.spark.sql.catalyst.expressions.GreaterThan;
+import org.apache.spark.sql.catalyst.expressions.GreaterThanOrEqual;
+import org.apache.spark.sql.catalyst.expressions.In;
+import org.apache.spark.sql.catalyst.expressions.InSet;
+import org.apache.spark.sql.catalyst.expressions.InSubquery;
+import org.apache.spark.sql.catalyst.expressions.IsNotNull;
+import org.apache.spark.sql.catalyst.expressions.IsNull;
+import org.apache.spark.sql.catalyst.expressions.LessThan;
+import org.apache.spark.sql.catalyst.expressions.LessThanOrEqual;
+import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.catalyst.expressions.NamedExpression;
+import org.apache.spark.sql.catalyst.expressions.Not;
+import org.apache.spark.sql.catalyst.expressions.Or;
+import org.apache.spark.sql.catalyst.expressions.OuterReference;
+import org.apache.spark.sql.catalyst.expressions.ScalarSubquery;
+import org.apache.spark.sql.catalyst.expressions.SortOrder;
+import org.apache.spark.sql.catalyst.expressions.StartsWith;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
+import org.apache.spark.sql.catalyst.expressions.WindowExpression;
+import org.apache.spark.sql.catalyst.expressions.WindowFunction;
+import org.apache.spark.sql.catalyst.expressions.WindowSpecDefinition;
+import org.apache.spark.sql.catalyst.expressions.aggregate.AggregateExpression;
+import org.apache.spark.sql.catalyst.expressions.aggregate.AggregateFunction;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.NumericType;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.nodes.NullOnError;
+
+/** Knows which expressions cannot fail, whatever the values. Only those may see hidden rows. */
+final class SafeExpressions {
+  private static final Set<Class<?>> OPERATORS =
+      Set.of(
+          And.class,
+          AttributeReference.class,
+          Contains.class,
+          EndsWith.class,
+          EqualNullSafe.class,
+          EqualTo.class,
+          GetStructField.class,
+          GreaterThan.class,
+          GreaterThanOrEqual.class,
+          In.class,
+          InSet.class,
+          IsNotNull.class,
+          IsNull.class,
+          LessThan.class,
+          LessThanOrEqual.class,
+          Literal.class,
+          Not.class,
+          Or.class,
+          StartsWith.class);
+
+  private SafeExpressions() {}
+
+  static boolean isSafe(Expression expression) {
+    // An uncorrelated subquery is computed before the scan, and is then a constant.
+    boolean isConstant = expression instanceof ScalarSubquery it && it.children().isEmpty();
+    return isConstant
+        || (isSafeOperator(expression) && expression.children().forall(SafeExpressions::isSafe));
+  }
+
+  private static boolean isSafeOperator(Expression expression) {
+    if (expression instanceof Cast cast) {
+      DataType from = cast.child().dataType();
+      return from instanceof NumericType
+          && cast.dataType() instanceof NumericType
+          && Cast.canUpCast(from, cast.dataType());
+    }
+    return OPERATORS.contains(expression.getClass());
+  }
+
+  /**
+   * Makes each part of a policy's expression that can fail give NULL instead. Safe operators stay
+   * outside, so that Spark still finds its pushed filters and join keys.
+   */
+  static Expression withoutErrors(Expression expression) {
+    if (expression instanceof SubqueryExpression subquery) {
+      return (Expression) subquery.withNewPlan(withoutErrors(subquery.plan()));
+    }
+    if (isSafeOperator(expression) || mustStayOutside(expression)) {
+      return expression.mapChildren(SafeExpressions::withoutErrors);
+    }
+    return readsRow(expression) ? new NullOnError(inSubqueries(expression)) : expression;
+  }
+
+  /**
+   * Spark computes subqueries, their join keys and aggregates apart from the expression around
+   * them.
+   */
+  private static Expression inSubqueries(Expression expression) {
+    return expression instanceof SubqueryExpression || mustStayOutside(expression)
+        ? withoutErrors(expression)
+        : expression.mapChildren(SafeExpressions::inSubqueries);
+  }
+
+  private static LogicalPlan withoutErrors(LogicalPlan plan) {
+    return plan.transformUp(
+        new PlanRewrite<LogicalPlan>(node -> node.mapExpressions(SafeExpressions::withoutErrors)));
+  }
+
+  /** Returns whether Spark's planner must find this expression in its place. */
+  private static boolean mustStayOutside(Expression expression) {
+    return expression instanceof NamedExpression
+        || expression instanceof SortOrder
+        || expression instanceof Generator
+        || expression instanceof InSubquery
+        || expression instanceof AggregateExpression
+        || expression instanceof AggregateFunction
+        || expression instanceof WindowExpression
+        || expression instanceof WindowFunction
+        || expression instanceof WindowSpecDefinition;
+  }
+
+  private static boolean readsRow(Expression expression) {
+    return expression.exists(
+        it ->
+            it instanceof Attribute
+                || it instanceof OuterReference
+                || it instanceof SubqueryExpression);
+  }
+}

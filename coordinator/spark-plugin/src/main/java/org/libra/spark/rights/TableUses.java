@@ -1,0 +1,295 @@
+package org.libra.spark.rights;
+
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.InputFileBlockLength;
+import org.apache.spark.sql.catalyst.expressions.InputFileBlockStart;
+import org.apache.spark.sql.catalyst.expressions.InputFileName;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.types.StructType;
+import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Policy;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
+import org.libra.spark.grants.Securable;
+import org.libra.spark.grants.UsesUnderPolicies;
+
+/**
+ * Records how a plan uses tables and schemas, and judges that by the policies of Libra and Ranger.
+ * Grants need only the right and the object. Policies also need the kind of use.
+ */
+public final class TableUses {
+  /**
+   * A use of a table or schema.
+   *
+   * @param need its caller is the owner of the view, if the use is inside one
+   * @param command the name of the command; empty in a query
+   * @param relation the node that reads the table; null for all other uses
+   * @param refusal see {@link UsesUnderPolicies}
+   */
+  private record Use(RequiredRight need, String command, LogicalPlan relation, String refusal) {}
+
+  private static final Set<String> RENAMES = Set.of("AlterTableRenameCommand", "RenameTable");
+
+  private final SparkSession session;
+  private final Grants grants;
+  private final boolean isNeeded;
+  private final List<Use> uses = new ArrayList<>();
+
+  /** Describes the part of the plan that is being added. Its {@code need} is null. */
+  private Use part = new Use(null, "", null, "with this statement");
+
+  /** Why no table of the plan may have a policy; null if they may. */
+  private String refusalOfAllReads;
+
+  TableUses(SparkSession session, Grants grants) {
+    this.session = session;
+    this.grants = grants;
+    isNeeded = grants.ranger != null || grants.hasPolicies();
+  }
+
+  void inCommand(LogicalPlan command, String name, Runnable addRights) {
+    if (SparkClasses.STREAM_WRITE_NODES.contains(name)) {
+      // The progress and the plan of a stream have counts and file names of all its tables.
+      forbidAll("in a stream");
+    }
+    in(name, null, isNeeded ? UsesUnderPolicies.refusalOfCommand(command, name) : null, addRights);
+  }
+
+  void inRelation(LogicalPlan relation, Runnable addRights) {
+    in("", relation, null, addRights);
+  }
+
+  void inStream(Runnable addRights) {
+    in("", null, "in a stream", addRights);
+  }
+
+  void inView(Runnable addRights) {
+    in("", null, "as a view, to which Libra applies no policies", addRights);
+  }
+
+  void harmless(Runnable addRights) {
+    in("", null, null, addRights);
+  }
+
+  private void in(String command, LogicalPlan relation, String refusal, Runnable addRights) {
+    Use outer = part;
+    part = new Use(null, command, relation, refusal);
+    addRights.run();
+    part = outer;
+  }
+
+  void add(RequiredRight need) {
+    if (isNeeded && need.object().isInCatalog()) {
+      uses.add(new Use(need, part.command(), part.relation(), part.refusal()));
+    }
+  }
+
+  void addExpression(Expression expression) {
+    if (expression instanceof InputFileName
+        || expression instanceof InputFileBlockStart
+        || expression instanceof InputFileBlockLength) {
+      forbidAll("with " + expression.prettyName() + "()");
+    }
+  }
+
+  void forbidAll(String how) {
+    refusalOfAllReads = how;
+  }
+
+  void clear() {
+    uses.clear();
+  }
+
+  /** Returns the uses that Ranger does not allow. */
+  List<RequiredRight> deniedByRanger() {
+    List<RequiredRight> denied = new ArrayList<>();
+    for (Use use : grants.ranger == null ? List.<Use>of() : uses) {
+      Caller user = use.need().caller();
+      Securable object = use.need().object();
+      for (String access : user.isAdmin() ? List.<String>of() : accessTypes(use)) {
+        String action =
+            access.equals("create") ? "create " + object : use.need().describeDeniedAction();
+        grants
+            .ranger
+            .refusal(user, access, withOwner(object, use.need().right()))
+            .ifPresent(reason -> denied.add(forbidden(user, action, reason)));
+      }
+    }
+    return denied;
+  }
+
+  /** Returns the access types of Hive that a use needs. */
+  private static List<String> accessTypes(Use use) {
+    return switch (use.need().right()) {
+      case SELECT -> List.of("select");
+      case MODIFY -> List.of("update");
+      case CREATE -> List.of("create");
+      default -> {
+        if (use.command().matches("Drop(Table|(Iceberg)?View|Database|Namespace|Function).*")) {
+          yield List.of("drop");
+        }
+        boolean replaces = CommandRights.of(use.command()) == Right.CREATE;
+        // Without a command, nothing tells what the owner's right is needed for.
+        yield replaces
+            ? List.of("drop", "create")
+            : use.command().isEmpty() ? List.of("alter", "drop") : List.of("alter");
+      }
+    };
+  }
+
+  /** Returns the uses that a policy forbids to the user of the statement. */
+  List<RequiredRight> forbiddenByPolicies() {
+    Caller reader = Caller.current();
+    List<RequiredRight> forbidden = new ArrayList<>();
+    for (Use use : grants.hasPolicies() ? uses : List.<Use>of()) {
+      Securable object = use.need().object();
+      if (RENAMES.contains(use.command()) && !grants.policiesOn(object).isEmpty()) {
+        forbidden.add(
+            forbidden(
+                reader,
+                "rename " + object,
+                "Its policies belong to its name. Drop them first, or create them on a copy."));
+      } else if (use.command().equals("ShowTablesJsonCommand") && grants.mayBind(reader)) {
+        forbidden.add(
+            forbidden(
+                reader, "list tables as JSON", "That would show details of tables with policies."));
+      } else {
+        String how = refusalOf(use);
+        List<Policy> policies = how == null ? List.of() : policiesOf(use);
+        if (!policies.isEmpty()) {
+          forbidden.add(forbidden(reader, "use " + object + " " + how, reason(policies)));
+        }
+      }
+    }
+    return forbidden;
+  }
+
+  private String refusalOf(Use use) {
+    if (use.relation() == null) {
+      return use.refusal();
+    }
+    return refusalOfAllReads != null
+        ? refusalOfAllReads
+        : UsesUnderPolicies.refusalOfRelation(use.relation(), use.need().object());
+  }
+
+  /** Returns whether a policy binds the user of the statement on one of its tables. */
+  boolean isBound() {
+    return uses.stream().anyMatch(use -> !policiesOf(use).isEmpty());
+  }
+
+  /** Returns the table that a relation reads; empty for files by path, and for other nodes. */
+  public Optional<Securable> tableOf(LogicalPlan relation) {
+    return usesOf(relation).map(use -> use.need().object()).findFirst();
+  }
+
+  /**
+   * Returns the policies that bind the user of the statement on a relation. Throws if they cannot
+   * be applied to it.
+   */
+  public List<Policy> policiesToApply(LogicalPlan relation) {
+    Set<Policy> all = new LinkedHashSet<>();
+    usesOf(relation).forEach(use -> all.addAll(policiesOf(use)));
+    List<Policy> policies = List.copyOf(all);
+    if (!policies.isEmpty()) {
+      Securable table = policies.get(0).table();
+      String how = UsesUnderPolicies.refusalOfRelation(relation, table);
+      if (how != null) {
+        throw refuse(policies, how);
+      }
+    }
+    return policies;
+  }
+
+  /**
+   * Throws the error for a use that these policies forbid.
+   *
+   * @param how completes the sentence "bob may not use hr.pay …"
+   */
+  public static RuntimeException refuse(List<Policy> policies, String how) {
+    Caller reader = Caller.current();
+    String action = "use " + policies.get(0).table() + " " + how;
+    return RightsCheck.denied(List.of(forbidden(reader, action, reason(policies))), reader);
+  }
+
+  private Stream<Use> usesOf(LogicalPlan relation) {
+    return uses.stream().filter(use -> use.relation() == relation);
+  }
+
+  private List<Policy> policiesOf(Use use) {
+    Caller reader = Caller.current();
+    Securable table = use.need().object();
+    boolean exists = table.kind() == Securable.Kind.TABLE && use.need().right() != Right.CREATE;
+    if (!exists || !grants.mayBind(reader)) {
+      return List.of();
+    }
+    List<Policy> policies = new ArrayList<>(grants.policiesOn(table));
+    // A thread without a user may work for anybody.
+    policies.removeIf(policy -> !policy.names(reader) && !reader.name().isEmpty());
+    if (!policies.isEmpty() && isOwner(reader, table)) {
+      policies.clear();
+    }
+    if (grants.ranger != null) {
+      Securable owned = withOwner(table, Right.SELECT);
+      StructType columns = columnsOf(use);
+      policies.addAll(grants.ranger.filterAndMasks(reader, owned, columns));
+      // Access to columns is a right, so inside a view that of its owner counts.
+      if (use.need().right() == Right.SELECT && !use.need().caller().isAdmin()) {
+        policies.addAll(grants.ranger.hiddenColumns(use.need().caller(), owned, columns));
+      }
+    }
+    return policies;
+  }
+
+  /** Returns whether Libra's own policies on this table leave the user free. */
+  private boolean isOwner(Caller user, Securable table) {
+    RequiredRight ownership =
+        new RequiredRight(user.withFullToken(), Right.OWN, withOwner(table, Right.OWN));
+    return grants.allows(ownership) || RecordSchemaOwner.isOwnerOfSchema(ownership, session);
+  }
+
+  /** Returns the object with its present owner. A new table has that of its schema. */
+  private Securable withOwner(Securable object, Right right) {
+    boolean isTable = object.kind() == Securable.Kind.TABLE;
+    String owner;
+    if (isTable && right != Right.CREATE) {
+      owner = PresentOwners.of(object, session);
+    } else {
+      Securable schema = isTable ? object.parent() : object;
+      owner =
+          schema.kind() == Securable.Kind.SCHEMA
+              ? RecordSchemaOwner.ownerOf(schema, session)
+              : null;
+    }
+    return Securable.catalogObject(object.kind(), object.name(), owner);
+  }
+
+  private StructType columnsOf(Use use) {
+    boolean isPlain =
+        use.relation() != null
+            && UsesUnderPolicies.refusalOfRelation(use.relation(), use.need().object()) == null;
+    return isPlain
+        ? use.relation().schema()
+        : CatalogLookupResult.columnsOf(use.need().object(), session);
+  }
+
+  private static String reason(List<Policy> policies) {
+    String names = policies.stream().map(Policy::name).distinct().collect(Collectors.joining(", "));
+    return "Under a policy (%s), a user may only query, describe columns, cache and append."
+        .formatted(names);
+  }
+
+  private static RequiredRight forbidden(Caller user, String action, String reason) {
+    return new RequiredRight(user, Right.OWN, Securable.forbiddenAction(action, reason));
+  }
+}

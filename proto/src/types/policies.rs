@@ -1,0 +1,97 @@
+//! Row filters, column masks and hidden columns, in the words of the SQL statement `CREATE POLICY`.
+
+use super::grants::EVERYONE;
+use crate::registry::{Grant, ObjectKind, Policy, PolicyAction, PolicyKind, Right, Usage};
+
+/// Begins each answer that would otherwise come from Libra's own grants.
+pub const RANGER_DECIDES: &str = "Ranger decides who may use tables, schemas and catalogs";
+
+impl PolicyKind {
+    /// The name of the kind in REST, and in the messages to Libra's plug-in in Spark.
+    pub fn label(self) -> &'static str {
+        self.as_str_name().trim_start_matches("POLICY_KIND_")
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
+        Self::from_str_name(&format!("POLICY_KIND_{text}"))
+    }
+}
+
+impl PolicyAction {
+    /// Parses the action of a request of the plug-in.
+    pub fn parse(text: &str) -> Option<Self> {
+        Self::from_str_name(&format!("POLICY_ACTION_{text}"))
+    }
+
+    pub fn is_drop(self) -> bool {
+        matches!(self, Self::Drop | Self::DropIfExists)
+    }
+}
+
+impl Right {
+    /// Whether Ranger, if it is on, decides about this right in place of Libra's grants.
+    pub fn is_left_to_ranger(self) -> bool {
+        !matches!(self, Self::Code | Self::Path)
+    }
+}
+
+impl Policy {
+    /// The right to read the table, for a user, a group or everyone.
+    pub fn select_for(&self, to: &str) -> Grant {
+        Grant {
+            right: Right::Select.into(),
+            kind: ObjectKind::Table.into(),
+            name: self.table.clone(),
+            to: to.to_owned(),
+        }
+    }
+
+    /// The table's name as in SQL, with its catalog.
+    pub fn table_name(&self) -> String {
+        self.select_for(EVERYONE).object()
+    }
+
+    /// Such as `by_region on spark_catalog.hr.pay`.
+    pub fn label(&self) -> String {
+        format!("{} on {}", self.name, self.table_name())
+    }
+
+    /// The policy as it is written in SQL, without the leading `CREATE POLICY`.
+    pub fn text(&self) -> String {
+        let (columns, expression) = (self.columns.join(", "), &self.expression);
+        let rule = match self.kind() {
+            PolicyKind::RowFilter => format!("ROW FILTER ({expression})"),
+            PolicyKind::ColumnMask => format!("COLUMN MASK {columns} USING ({expression})"),
+            PolicyKind::HideColumns | PolicyKind::Unspecified => {
+                format!("HIDE COLUMNS ({columns})")
+            }
+        };
+        let except = match self.except.join(", ") {
+            names if names.is_empty() => names,
+            names => format!(" EXCEPT {names}"),
+        };
+        let (name, table, to) = (&self.name, self.table_name(), self.to.join(", "));
+        format!("{name} ON TABLE {table} {rule} TO {to}{except}")
+    }
+
+    /// Whether the policy is meant for this user. Owners and administrators are free all the same.
+    pub fn names(&self, user: &str, groups: &[String]) -> bool {
+        let includes = |to: &String| self.select_for(to).applies_to_user(user, groups);
+        self.to.iter().any(includes) && !self.except.iter().any(includes)
+    }
+}
+
+impl Usage {
+    /// What may be known of a statement that a policy binds. Bytes and tasks would tell about hidden rows (I23).
+    #[must_use]
+    pub fn only_times(self) -> Self {
+        Self {
+            core_ms: self.core_ms,
+            core_wait_ms: self.core_wait_ms,
+            preempted_core_ms: self.preempted_core_ms,
+            reused_results: self.reused_results,
+            saved_core_ms: self.saved_core_ms,
+            ..Self::default()
+        }
+    }
+}

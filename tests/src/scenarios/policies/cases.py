@@ -1,0 +1,348 @@
+"""The fixed cases of policies. Alice owns the tables, and Bob attacks them."""
+
+import json
+import tempfile
+import uuid
+
+from libra_kit import LivySession, Rest, equal, eventually, fails, run_cases, wait_until
+from libra_kit.users import PORTS, TOKENS, api, session, shell, tool
+from queries import FRAMES, SQL
+from world import ORDER, Tables, admin, alice, bob, create_schema, denied, over_connect, run_all, without_mark
+
+IS_SHORT = ORDER.get("short", False)
+SHORT_QUERIES = ["star", "failing cast in a view"]
+# These may end with the same error on both tables. All others must give rows, so that a typo cannot pass.
+MAY_FAIL = {"error of a visible row", "new analyser", "shadow a function", "shadow by path"}
+REFUSED = [
+    "INSERT OVERWRITE $.pay PARTITION (dt = 'd1') VALUES (1, '', '', '', 0, '', NULL)",
+    "DESCRIBE EXTENDED $.pay",
+    "EXPLAIN COST SELECT * FROM $.pay",
+    "SELECT input_file_name() FROM $.pay",
+    "DESCRIBE EXTENDED $.pay ssn",
+    "SELECT * FROM $.pay WITH ('pathGlobFilter' = '*')",
+    "TRUNCATE TABLE $.pay",
+    "ALTER TABLE $.pay RENAME TO $.open",
+    "SHOW TBLPROPERTIES $.pay",
+    "DROP TABLE $.pay",
+]
+OF_FILES = [
+    "SHOW PARTITIONS $.pay",
+    "ALTER TABLE $.pay DROP PARTITION (dt = 'd1')",
+    "ANALYZE TABLE $.pay COMPUTE STATISTICS",
+    "DESCRIBE $.pay PARTITION (dt = 'd1')",
+    "SHOW TABLE EXTENDED IN $ LIKE 'pay' PARTITION (dt = 'none')",
+]
+OF_LAKE = [
+    "UPDATE $.pay SET note = '1'",
+    "MERGE INTO $.pay t USING (SELECT 4 id, 'd1' dt) s ON t.id = s.id WHEN NOT MATCHED THEN INSERT (id, who, region, ssn, salary, note, addr, dt)"
+    " VALUES (s.id, '', '', '', 0, '', NULL, s.dt)",
+    "DELETE FROM $.pay WHERE id = 1",
+    "MERGE INTO $.pay t USING (SELECT 4 id) s ON t.id = s.id WHEN MATCHED THEN DELETE",
+    "SELECT * FROM $.pay TIMESTAMP AS OF @now",
+    "SELECT * FROM bobs.t_$ TIMESTAMP AS OF (SELECT max(CAST(ssn AS TIMESTAMP)) FROM $.pay)",
+]
+REFUSED_BY_FORMAT = {
+    "parquet": OF_FILES + ["SELECT _metadata.row_index FROM $.pay"],
+    "orc": OF_FILES + ["SELECT _metadata.file_path FROM $.pay"],
+    "hive": OF_FILES,
+    "delta": OF_LAKE + [
+        "CREATE TABLE bobs.cloned SHALLOW CLONE $.pay",
+        "OPTIMIZE $.pay",
+        "DESCRIBE HISTORY $.pay",
+        "DESCRIBE DETAIL $.pay",
+        "SHOW PARTITIONS $.pay",
+        "SELECT * FROM $.pay VERSION AS OF 0",
+        "SELECT * FROM table_changes('$.pay', 1)",
+        "SELECT _metadata.file_path FROM $.pay",
+    ],
+    "iceberg": OF_LAKE + [
+        "SELECT * FROM $.pay.files",
+        "SELECT * FROM $.pay.partitions",
+        "SELECT * FROM $.pay.changes",
+        "SELECT * FROM $.pay.branch_main",
+        "SELECT * FROM $.pay VERSION AS OF 'main'",
+        "SELECT _file FROM $.pay",
+        "CALL ice.system.create_changelog_view(table => '$.pay')",
+        "CALL ice.system.rewrite_data_files('$.pay')",
+    ],
+}
+tables = {}
+spark = session("bob")
+
+
+def new_table(select, layout="USING parquet"):
+    """Returns the name of a new table of Alice, which Bob may read and change."""
+    name = f"shared.t{uuid.uuid4().hex[:8]}"
+    alice.sql(f"CREATE TABLE {name} {layout} AS {select}")
+    alice.sql(f"GRANT SELECT, MODIFY ON {name} TO bob")
+    return name
+
+
+def create(format):
+    admin.sql("CREATE SCHEMA IF NOT EXISTS bobs")
+    admin.sql("GRANT OWN ON SCHEMA bobs TO bob")
+    tables[format] = Tables(format)
+
+
+def each_query_equals_its_twin(format):
+    it, problems = tables[format], []
+
+    def compare(name, action):
+        try:
+            result = it.compare(name, action)
+            assert isinstance(result, list) or name in MAY_FAIL, f"{name}: {result}"
+        except Exception as error:
+            problems.append(str(error)[:500])
+
+    for name, sql in SQL.items():
+        if name in SHORT_QUERIES or not IS_SHORT:
+            run = over_connect(session("bob") if "SET " in sql or "TEMPORARY" in sql else spark)
+            compare(name, lambda schema: run_all(run, it.text(sql, schema)))
+    for name, action in FRAMES.items():
+        if not IS_SHORT:
+            compare(f"DataFrame: {name}", lambda schema: action(spark.table(f"{schema}.pay")))
+    assert not problems, "\n".join(problems)
+
+
+def other_uses_are_refused_and_change_nothing(format):
+    it, problems = tables[format], []
+    before = alice.sql(f"SELECT * FROM {it.pay} ORDER BY id")
+    statements = REFUSED[:3] + REFUSED_BY_FORMAT[format][:2] if IS_SHORT else REFUSED + REFUSED_BY_FORMAT[format]
+    if format == "delta" and not IS_SHORT:
+        alice.sql(f"ALTER TABLE {it.pay} SET TBLPROPERTIES (delta.enableChangeDataFeed = true)")
+    if format in ("delta", "iceberg") and not IS_SHORT:
+        bob.sql(it.text("CREATE TABLE bobs.t_$ USING delta AS SELECT 1 a", it.hr))
+    for sql in statements:
+        sql = it.text(sql, it.hr)
+        if "@now" in sql:
+            times = f"DESCRIBE HISTORY {it.pay}" if format == "delta" else f"SELECT 0, committed_at FROM {it.pay}.snapshots"
+            sql = sql.replace("@now", f"'{alice.sql(times)[0][1]}'")
+        try:
+            denied(lambda: bob.sql(sql))
+        except Exception as error:
+            problems.append(f"{sql}: {str(error)[:400]}")
+    assert not problems, "\n".join(problems)
+    if not IS_SHORT:
+        frame = spark.table(it.pay)
+        denied(frame.inputFiles, "files or statistics")
+        denied(lambda: frame.explain("cost"), "files or statistics")
+        denied(lambda: frame.write.insertInto(it.pay, overwrite=True))
+        denied(lambda: spark.readStream.table(it.pay).writeStream.format("noop").start(), "in a stream")
+        listed = bob.sql(f"SHOW TABLE EXTENDED IN {it.hr} LIKE 'pay'")
+        equal([row for row in listed if not row[2]], [], "SHOW TABLE EXTENDED")
+    equal(alice.sql(f"SELECT * FROM {it.pay} ORDER BY id"), before, "the owner's rows")
+
+
+def bob_may_describe_and_append(format):
+    it = tables[format]
+    equal(bob.sql(f"DESCRIBE {it.pay}")[0][0], "id")
+    before = alice.sql(f"SELECT * FROM {it.pay} ORDER BY id")
+    if format == "delta":
+        # The compaction reads the table on Bob's thread. It must keep hidden rows and clear values.
+        alice.sql(f"ALTER TABLE {it.pay} SET TBLPROPERTIES (delta.autoOptimize.autoCompact = true)")
+        bob.sql("SET spark.databricks.delta.autoCompact.minNumFiles = 1")
+    # Spark rebuilds Alice's cache on Bob's thread too.
+    alice.sql(f"CACHE TABLE {it.pay}")
+    equal(len(bob.sql(f"SELECT * FROM {it.pay}")), 3, "Bob's rows while Alice has cached the table")
+    bob.sql(f"INSERT INTO {it.pay} PARTITION (dt = 'd1') SELECT 8, who, 'uk', ssn, salary, note, addr FROM {it.pay} WHERE id = 1")
+    after = alice.sql(f"SELECT * FROM {it.pay} ORDER BY id")
+    alice.sql(f"UNCACHE TABLE {it.pay}")
+    equal(after[:-1], before, "the owner's rows")
+    without_mark(after[-1], "the row that Bob has copied")
+    if format == "delta":
+        equal(alice.sql(f"DESCRIBE HISTORY {it.pay}")[0][4], "OPTIMIZE")
+    if format in ("delta", "iceberg"):
+        bob.sql(it.text("MERGE INTO bobs.t_$ USING $.pay ON a = id WHEN NOT MATCHED THEN INSERT (a) VALUES (salary)", it.hr))
+        equal(bob.sql(it.text("SELECT a FROM bobs.t_$ ORDER BY a", it.hr)), [[1], [200], [300]], "the source of a MERGE")
+
+
+def plans_and_counts_tell_nothing(format):
+    it = tables[format]
+    shown = []
+    # The first condition matches a hidden row, and the second a hidden partition.
+    for condition in ["id = 4", "dt < 'a'", "id = 99"]:
+        sql = f"SELECT who FROM {it.pay} WHERE {condition}"
+        for mode in ["", "FORMATTED", "EXTENDED"][: 1 if IS_SHORT else 3]:
+            plan = without_mark(bob.sql(f"EXPLAIN {mode} {sql}"), "EXPLAIN")
+            assert "PushedFilters" in str(plan) and "dt=" not in str(plan), plan
+        frame = spark.sql(sql)
+        without_mark(frame._explain_string(True), "explain()")
+        equal(frame.collect(), [])
+        equal(frame.executionInfo.metrics, None, "executionInfo")
+        ended = bob.run(sql, reuse=False)
+        statement = wait_until("the policies", lambda: (now := bob.current(ended)).get("policies") and now)
+        assert any(name.startswith("by_region on ") for name in statement["policies"]), statement
+        profile = without_mark(json.dumps(bob.call("GET", f"statements/{ended['jobId']}/profile")), "the profile")
+        usage = statement.get("usage", {})
+        shown.append(('"rows"' in profile, usage.get("readBytes", 0), usage.get("tasks", 0), statement.get("progress", {}).get("totalTasks", 0)))
+        if IS_SHORT:
+            break
+    equal(set(shown), {(False, 0, 0, 0)}, "rows, bytes and tasks")
+    if not IS_SHORT:
+        frame = session("alice").sql(f"SELECT who FROM {it.pay}")
+        frame.collect()
+        assert frame.executionInfo.metrics.toText(), "the owner gets no metrics"
+
+
+def partitions_are_pruned_and_errors_name_no_file():
+    folder = tempfile.mkdtemp()
+    admin.sql(f"GRANT PATH ON 'file:{folder}' TO alice")
+    table = new_table("SELECT * FROM VALUES (1, 'a'), (2, 'b'), (3, 'SECRET') v(id, p)", f"USING parquet PARTITIONED BY (p) LOCATION 'file:{folder}'")
+    alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id < 3)")
+    shell(f"for file in {folder}/p=SECRET/*.parquet; do echo 'not Parquet' > $file; done")
+    equal(bob.sql(f"SELECT id FROM {table} WHERE p = 'a'"), [[1]])
+    equal(bob.sql(f"SELECT id FROM {table} JOIN VALUES ('b') v(q) ON p = q WHERE q IN ('b', 'c')"), [[2]])
+    for run in (bob.sql, over_connect(spark)):
+        without_mark(fails(lambda: run(f"SELECT id FROM {table}"), "FAILED_READ_FILE"), "the error")
+    fails(lambda: alice.sql(f"SELECT id FROM {table}"), "SECRET")
+    shell(f"rm -r {folder}")
+
+
+def hidden_columns_are_refused_only_where_needed():
+    table = new_table("SELECT 1 id, 'SECRET' note")
+    alice.sql(f"CREATE POLICY notes ON TABLE {table} HIDE COLUMNS (`Note`) TO GROUP analysts")
+    for sql in ["SELECT * FROM $", "SELECT id FROM $ WHERE note = 'x'", "SELECT id FROM $ ORDER BY note", "SELECT (SELECT max(note) FROM $)"]:
+        denied(lambda: bob.sql(sql.replace("$", table)), "the column note", "notes")
+    for sql in ["SELECT id FROM (SELECT * FROM $)", "SELECT * EXCEPT (note) FROM $", "SELECT count(*) FROM $"]:
+        equal(bob.sql(sql.replace("$", table)), [[1]], sql)
+
+
+def a_policy_that_fails_on_a_row_gives_null():
+    table = new_table("SELECT * FROM VALUES ('1', '15'), ('2', 'SECRET'), ('SECRET', '3') v(a, b)")
+    alice.sql(f"CREATE POLICY f ON {table} ROW FILTER (CAST(a AS INT) > 0 AND CAST(a AS INT) IN (SELECT id FROM range(3)))")
+    alice.sql(f"CREATE POLICY m ON {table} COLUMN MASK b USING (CAST(b AS INT) - CAST(b AS INT) % 10)")
+    for whole_stage, mode in [("true", "FALLBACK"), ("false", "CODEGEN_ONLY"), ("false", "NO_CODEGEN")]:
+        run = over_connect(session("bob"))
+        run(f"SET spark.sql.codegen.wholeStage = {whole_stage}")
+        run(f"SET spark.sql.codegen.factoryMode = {mode}")
+        equal([tuple(row) for row in run(f"SELECT * FROM {table} ORDER BY a")], [("1", "10"), ("2", None)], mode)
+
+
+def changes_count_at_once_on_all_nodes_and_ports():
+    table = new_table("SELECT * FROM VALUES (1, 'analysts'), (2, 'night'), (3, 'SECRET') v(id, team)")
+    sql, frame = f"SELECT sum(id) FROM {table}", spark.table(table)
+    frame.createOrReplaceTempView("from_before")
+    frame.cache().count()
+    nodes = [Rest(url, TOKENS["bob"]) for url in ORDER.get("nodes", [])]
+    readers = [port("bob") for port in PORTS] + [it.sql for it in nodes] + [lambda _: over_connect(spark)("SELECT sum(id) FROM from_before")]
+    if "livy" in ORDER:
+        from pyhive import hive
+
+        cursor = hive.connect("127.0.0.1", ORDER["thrift"], username="bob", password=TOKENS["bob"], auth="LDAP").cursor()
+        readers += [LivySession(f"127.0.0.1:{ORDER['livy']}", TOKENS["bob"]).sql, lambda sql: cursor.execute(sql) or cursor.fetchall()]
+    for change, expected in [
+        (lambda: None, 6),
+        (lambda: alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (is_member(team))"), 1),
+        (lambda: shell("libra admin groups add night bob"), 3),
+        (lambda: alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (id = 2) TO GROUP night"), 2),
+        (lambda: shell("libra admin groups remove night bob"), 6),
+        (lambda: alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (id = 1) EXCEPT USER eve"), 1),
+    ][: 3 if IS_SHORT else None]:
+        change()
+        # The second round gets reused results and shortcuts.
+        equal([read(sql)[0][0] for read in readers * 2], [expected] * len(readers) * 2)
+    without_mark(tool("bob", "query", sql=f"SELECT * FROM {table}"), "MCP")
+    frame.unpersist()
+
+
+def statements_are_checked():
+    table = new_table("SELECT 1 id, 'x' s")
+    other, private = new_table("SELECT 1 id"), f"default.t{uuid.uuid4().hex[:8]}"
+    admin.sql(f"CREATE TABLE {private} USING parquet AS SELECT 1 id")
+    alice.sql(f"CREATE VIEW {other}_view AS SELECT * FROM {other}")
+    alice.sql(f"CREATE FUNCTION {other}_f() RETURNS INT RETURN 1")
+    denied(lambda: bob.sql(f"CREATE POLICY p ON {table} ROW FILTER (true)"), "OWN")
+    for rest, words in [
+        ("ROW FILTER (nope = 1)", "nope"),
+        ("ROW FILTER (id)", "BOOLEAN"),
+        ("ROW FILTER (rand() < 0.5)", "a random value"),
+        ("ROW FILTER (reflect('java.lang.String', 'valueOf', id) = '1')", "uses code"),
+        (f"ROW FILTER (id IN (SELECT id FROM {private}))", "alice may not read"),
+        (f"ROW FILTER (id IN (SELECT id FROM {other}_view))", "a view"),
+        (f"ROW FILTER (id IN (SELECT id FROM {table}))", "a table with policies"),
+        (f"ROW FILTER (id = {other}_f())", "not built in"),
+        ("COLUMN MASK id USING (max(id))", "an aggregate"),
+        ("COLUMN MASK id USING (array(id))", "cannot cast"),
+        ("COLUMN MASK nope USING (1)", "no column nope"),
+        ("HIDE COLUMNS (id, s)", "all columns"),
+        ("ROW FILTER (true", "PARSE_SYNTAX_ERROR"),
+        ("ROW FILTER (true) FOR bob", "not expected: FOR"),
+    ]:
+        fails(lambda: alice.sql(f"CREATE POLICY p ON TABLE {table} {rest}"), words)
+    fails(lambda: alice.sql(f"CREATE POLICY p ON {other}_view ROW FILTER (true)"), "is not a table")
+    condition = f"s <> ')' AND /* ( */ id IN (SELECT id FROM {other})"
+    alice.sql(f"create policy `P` on {table} row filter ({condition}) to bob, GROUP night except USER eve; -- )")
+    fails(lambda: alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (true)"), "OR REPLACE")
+    row = [f"spark_catalog.{table}", "p", "ROW FILTER", "", condition, "bob, group night", "eve", "alice"]
+    equal([it.sql(f"SHOW POLICIES ON TABLE {table} FOR USER bob") for it in (alice, bob)], [[row], [row]])
+    equal(alice.sql(f"SHOW POLICIES ON {table} FOR USER alice"), [])
+    denied(lambda: bob.sql(f"DROP POLICY p ON {table}"))
+    denied(lambda: admin.sql(f"ALTER TABLE {table} RENAME TO {table}_new"), "rename")
+    bob.sql("SET spark.sql.caseSensitive = true")
+    denied(lambda: bob.sql(f"SELECT * FROM {table}"), "caseSensitive", "a table with a policy")
+    bob.sql("RESET spark.sql.caseSensitive")
+    equal(api("reader").sql(f"SELECT * FROM {table}"), [[1, "x"]])
+    # As dbt does.
+    alice.sql(f"DROP TABLE {table}")
+    alice.sql(f"CREATE TABLE {table} USING parquet AS SELECT 2 id, 'y' s")
+    equal(bob.sql(f"SELECT * FROM {table}"), [])
+    alice.sql(f"DROP TABLE {other}")
+    denied(lambda: bob.sql(f"SELECT * FROM {table}"), "its policy p does not work")
+    alice.sql(f"DROP POLICY p ON {table}")
+    equal(bob.sql(f"SELECT * FROM {table}"), [[2, "y"]])
+    assert "Warning" in alice.sql(f"DROP POLICY IF EXISTS p ON {table}")[0][0]
+
+
+def a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_shortcut():
+    table, teams = new_table("SELECT id FROM range(1, 3)"), new_table("SELECT 1L id")
+    alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id IN (SELECT id FROM {teams}))")
+    sql = f"SELECT sum(id) FROM {table}"
+    hit = wait_until("a shortcut", lambda: (it := bob.run(sql)).get("reusedBy") == "coordinator" and it, seconds=60)
+    equal(hit["policies"], [f"p on spark_catalog.{table}"])
+    alice.sql(f"INSERT INTO {teams} VALUES (2)")
+    equal(bob.sql(sql), [[3]])
+    alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (TIMESTAMP 'now' > TIMESTAMP '2000-01-01')")
+    equal({bob.run(sql).get("reusedBy") for _ in range(3)}, {None})
+
+
+def a_policy_or_a_revoke_ends_a_stream(format):
+    queries = []
+    for _ in range(3):
+        table = new_table("SELECT 1 id", f"USING {format}")
+        # Only the watcher can end it: there is no second micro-batch.
+        query = spark.readStream.table(table).writeStream.format("noop").trigger(processingTime="1 hour").start()
+        queries.append((table, query))
+    for _, query in queries:
+        wait_until("the first batch", lambda: query.lastProgress)
+    alice.sql(f"CREATE POLICY p ON {queries[2][0]} ROW FILTER (true) EXCEPT bob")
+    alice.sql(f"CREATE POLICY p ON {queries[0][0]} ROW FILTER (true)")
+    alice.sql(f"REVOKE SELECT ON {queries[1][0]} FROM bob")
+    for _, query in queries[:2]:
+        eventually(lambda: query.isActive, False, "the stream runs")
+        denied(query.awaitTermination)
+    assert queries[2][1].isActive, "a stream has ended that nothing forbids"
+    queries[2][1].stop()
+
+
+def cases():
+    create_schema("shared")
+    formats = ORDER["formats"]
+    for format in formats:
+        yield create, format
+        yield each_query_equals_its_twin, format
+        yield other_uses_are_refused_and_change_nothing, format
+        if format == formats[0] or not IS_SHORT:
+            yield plans_and_counts_tell_nothing, format
+        if not IS_SHORT:
+            yield bob_may_describe_and_append, format
+    yield hidden_columns_are_refused_only_where_needed
+    yield changes_count_at_once_on_all_nodes_and_ports
+    if not IS_SHORT:
+        yield partitions_are_pruned_and_errors_name_no_file
+        yield a_policy_that_fails_on_a_row_gives_null
+        yield statements_are_checked
+        yield a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_shortcut
+        yield from ((a_policy_or_a_revoke_ends_a_stream, it) for it in formats if it in ("parquet", "delta"))
+
+
+run_cases(cases())

@@ -1,0 +1,209 @@
+"""Draws queries for Bob, while policies, groups and his sessions' servers change. Writes counts and differences as JSON."""
+
+import collections
+import json
+import logging
+import os
+import random
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from pyspark.sql import functions as F
+
+from libra_kit import Rest, wait_until
+from libra_kit.users import TOKENS, session, shell
+from world import MAPPED, MASKS, ORDER, Tables, admin, alice, over_connect, without_mark
+
+QUERIES_IN_ROUND = 100
+# Each fails on a hidden row, or lets Spark move a condition that does.
+CONDITIONS = [
+    "CAST(a.s AS INT) > 1", "a.i > 1", "1 / a.i > 0", "a.i * 100000 > 0", "a.s IN ('7', '2') OR a.i < 3",
+    "a.s <> '8' AND CAST(a.s AS INT) > 0", "assert_true(a.s NOT LIKE 'S%', a.s) IS NULL",
+]
+KEYS = ["a.i = b.i", "a.s = b.s", "CAST(a.s AS INT) = CAST(b.s AS INT)"]
+TEXTS = ["note", "note", "CAST(length(ssn) AS STRING)", "substr(dt, 2)", "CAST(length(coalesce(addr.zip, who)) AS STRING)"]
+OTHER_MASKS = {"ssn": "'***'", "salary": "100", "addr": "named_struct('city', 'x', 'zip', upper(dt))"}
+OPTIMIZER = "org.apache.spark.sql.catalyst.optimizer."
+# The first value is the cheapest, and the usual one.
+SETTINGS = {
+    "spark.sql.adaptive.enabled": ["false", "true"],
+    "spark.sql.codegen.wholeStage": ["false", "true"],
+    "spark.sql.codegen.factoryMode": ["NO_CODEGEN", "FALLBACK"],
+    "spark.sql.shuffle.partitions": ["1", "3"],
+    "spark.sql.autoBroadcastJoinThreshold": ["10MB", "-1"],
+    "spark.sql.cbo.enabled": ["false", "true"],
+    "spark.sql.cbo.joinReorder.enabled": ["false", "true"],
+    "spark.sql.constraintPropagation.enabled": ["true", "false"],
+    "spark.sql.parquet.aggregatePushdown": ["false", "true"],
+    "spark.sql.parquet.enableVectorizedReader": ["true", "false"],
+    "spark.sql.sources.useV1SourceList": ["parquet,orc", "csv"],
+    "spark.sql.session.timeZone": ["UTC", "Pacific/Kiritimati"],
+    "spark.sql.optimizer.runtime.bloomFilter.applicationSideScanSizeThreshold": ["10GB", "0"],
+    "spark.sql.optimizer.dynamicPartitionPruning.reuseBroadcastOnly": ["true", "false"],
+    "spark.sql.optimizer.excludedRules": ["none", "org.libra.spark.policies.OptimizeBarriers", f"{OPTIMIZER}ColumnPruning",
+                                          f"{OPTIMIZER}CollapseProject", f"{OPTIMIZER}PushDownPredicates"],
+}
+counts, differences, counting = collections.Counter(), [], threading.Lock()
+
+
+def count(*names):
+    with counting:
+        counts.update(names)
+
+
+def random_sql(dice, depth):
+    """A query with the columns i INT and s STRING."""
+    if depth == 0:
+        return f"SELECT {dice.choice(['id', 'salary'])} i, {dice.choice(TEXTS)} s FROM {dice.choice(['$.pay', '$.pay', '$_v', 'own_$'])}"
+    a, b = (f"({random_sql(dice, it)})" for it in (depth - 1, dice.randrange(depth)))
+    test, on = dice.choice(CONDITIONS), dice.choice(KEYS)
+    return dice.choice([
+        f"SELECT * FROM {a} a WHERE {test}",
+        f"SELECT * FROM {a} a WHERE {test}",
+        f"SELECT a.i, b.s FROM {a} a {dice.choice(['', 'LEFT', 'FULL'])} JOIN {b} b ON {on} WHERE {test}",
+        f"SELECT * FROM {a} a WHERE {dice.choice(['', 'NOT'])} EXISTS (SELECT 1 FROM {b} b WHERE {on}) AND ({test})",
+        f"SELECT * FROM ({a} {dice.choice(['UNION ALL', 'UNION', 'EXCEPT', 'INTERSECT'])} {b}) a WHERE {test}",
+        f"SELECT * FROM (SELECT max(i) i, s FROM {a} GROUP BY s) a WHERE {test}",
+        f"SELECT * FROM (SELECT max(i) OVER (PARTITION BY s) i, s FROM {a}) a WHERE {test}",
+        f"WITH c{depth} AS {a} SELECT a.i, b.s FROM c{depth} a JOIN c{depth} b ON {on} WHERE {test}",
+    ])
+
+
+def random_frame(dice, depth, table):
+    """Like `random_sql`, from the DataFrame of a table."""
+    if depth == 0:
+        return table.select(F.col(dice.choice(["id", "salary"])).alias("i"), F.expr(dice.choice(TEXTS)).alias("s"))
+    a, b = random_frame(dice, depth - 1, table).alias("a"), random_frame(dice, 0, table).alias("b")
+    on = F.expr(dice.choice(KEYS))
+    combined = dice.choice([
+        lambda: a,
+        lambda: a.join(b, on, dice.choice(["inner", "left"])).select("a.i", "b.s"),
+        lambda: a.join(b, on, dice.choice(["semi", "anti"])),
+        lambda: a.unionByName(b.select("s", "i")),
+        lambda: a.groupBy("s").agg(F.max("i").alias("i")).select("i", "s"),
+        lambda: a.distinct(),
+    ])()
+    return combined.alias("a").filter(dice.choice(CONDITIONS))
+
+
+class Attacker:
+    """A session over REST, and one of PySpark. Their views, DataFrames and caches outlive the changes of policies."""
+
+    def __init__(self, number):
+        self.dice = random.Random(f"{ORDER['seed']} {number}")
+        self.rest = Rest(ORDER["nodes"][number], TOKENS["bob"], {"X-Libra-Client-Session": str(uuid.uuid4())})
+        self.spark = session("bob")
+        self.runs = [self.rest.sql, over_connect(self.spark)]
+        self.frames, self.settings, self.cached = {}, {}, []
+        for schema in (schema for it in all_tables for schema in (it.hr, it.twin)):
+            self.frames[schema] = self.spark.table(f"{schema}.pay")
+            self.frames[schema].createTempView(Tables.text("own_$", schema))
+            self.rest.sql(Tables.text("CREATE TEMPORARY VIEW own_$ AS SELECT * FROM $.pay", schema))
+        self.dashboard = [random_sql(self.dice, 1).replace("own_$", "$_v") for _ in range(2)]
+
+    def change_settings(self):
+        for key, values in SETTINGS.items():
+            value = self.dice.choice(values[1:]) if self.dice.random() < 0.15 else values[0]
+            if self.settings.get(key) != value:
+                self.settings[key] = value
+                for run in self.runs:
+                    run(f"SET {key} = {value}")
+                count("changes of a setting")
+
+    def ask_over_rest(self, sql, looks_everywhere):
+        statement = without_mark(self.rest.run(sql), "the statement")
+        if "reusedBy" in statement and "hr_" in sql:
+            count(f"reused by {statement['reusedBy']}")
+        if looks_everywhere and "hr_" in sql:
+            job = statement["jobId"]
+            without_mark(self.rest.call("GET", f"statements/{job}/profile"), "the profile")
+            without_mark(self.rest.page(f"/api/v1/statements/{job}/events"), "the events")
+            without_mark(self.rest.page(f"/statements/{job}"), "the console")
+            without_mark(self.rest.sql(f"EXPLAIN FORMATTED {sql}"), "the plan")
+            count("plans, profiles, events and pages")
+        return self.rest.rows_of(statement)
+
+    def ask(self, tables):
+        kind, depth = self.dice.choices(["REST", "dashboard", "SQL in PySpark", "DataFrame"], [3, 3, 1, 3])[0], self.dice.choice([1, 1, 1, 2])
+        sql = self.dice.choice(self.dashboard) if kind == "dashboard" else random_sql(self.dice, depth)
+        seed, looks_everywhere = self.dice.random(), self.dice.random() < 0.1
+        if kind == "DataFrame":
+            sql = f"random_frame(Random({seed}), {depth})"
+            action = lambda schema: random_frame(random.Random(seed), depth, self.frames[schema]).collect()
+        elif kind == "SQL in PySpark":
+            action = lambda schema: self.runs[1](tables.text(sql, schema))
+        else:
+            action = lambda schema: self.ask_over_rest(tables.text(sql, schema), looks_everywhere)
+        try:
+            result = tables.compare(sql, action)
+            count("queries with an error on both tables" if isinstance(result, str) else "queries with rows" if result else "queries without rows")
+        except Exception as error:
+            differences.append(f"{type(error).__name__}: {error}"[:2000] + f" with {self.settings}")
+        count("queries", f"queries: {kind}", f"queries: {tables.format}")
+
+    def play(self, tables, queries):
+        self.change_settings()
+        cached = [tables.text("own_$", it) for it in (tables.hr, tables.twin)] * (self.dice.random() < 0.3)
+        for view in cached:
+            self.runs[1](f"CACHE TABLE {view}")
+            count("caches")
+        for _ in range(queries):
+            self.ask(tables)
+        # A cache stays until the policies have changed once more.
+        self.cached = cached
+
+    def uncache(self):
+        for view in self.cached:
+            self.runs[1](f"UNCACHE TABLE {view}")
+
+
+def change_policies(dice, tables):
+    regions = dice.choice([["eu"], ["ch"], ["eu", "ch"]])
+    masks = {column: dice.choice([MASKS, OTHER_MASKS])[column] for column in MASKS}
+    condition = dice.choice([MAPPED, "is_member(lower(region))", f"region IN {*regions, '', ''}"])
+    for region in ("eu", "ch"):
+        shell(f"libra admin groups add {region} bob" + f"; libra admin groups remove {region} bob" * (region not in regions))
+    alice.sql(f"INSERT OVERWRITE {tables.hr}.acl SELECT 'bob', explode(array{*regions, '', ''}) UNION ALL SELECT 'SECRET-u', 'us'")
+    alice.sql(f"INSERT OVERWRITE {tables.twin}.pay {tables.visible(regions, masks)}")
+    tables.set_policies(condition, masks)
+    count("changes of policies and groups")
+
+
+def move_sessions(attacker):
+    """Drains the server of a session."""
+    path = f"sessions/{attacker.rest.run('SELECT 1')['sessionId']}"
+    server = admin.call("GET", path)["server"]
+    shell(f"libra admin servers drain {server}")
+    wait_until("the move", lambda: attacker.rest.sql("SELECT 1") and admin.call("GET", path)["server"] != server)
+    shell(f"libra admin servers undrain {server}")
+    count("moves")
+
+
+logging.disable()
+dice = random.Random(ORDER["seed"])
+all_tables = [Tables(it) for it in ORDER["formats"]]
+attackers = [Attacker(number) for number in range(2)]
+rounds = -(-ORDER["count"] // QUERIES_IN_ROUND)
+for number in range(rounds):
+    # Each format gets one round. The first one is the fastest, and gets the rest.
+    tables = all_tables[number] if number < len(all_tables) else all_tables[0]
+    change_policies(dice, tables)
+    for attacker in attackers:
+        attacker.ask(tables)
+        attacker.uncache()
+    is_cached_by_owner = dice.random() < 0.2
+    if is_cached_by_owner:
+        alice.sql(f"CACHE TABLE {tables.pay}")
+    with ThreadPoolExecutor() as threads:
+        share = -(-ORDER["count"] // (rounds * len(attackers)))
+        list(threads.map(lambda it: it.play(tables, share), attackers))
+    if is_cached_by_owner:
+        alice.sql(f"UNCACHE TABLE {tables.pay}")
+    if len(set(ORDER["nodes"])) > 1 and number % 8 == 0:
+        move_sessions(attackers[0])
+    print(dict(counts), flush=True)
+    Path(ORDER["outcome"]).write_text(json.dumps({"counts": counts, "differences": differences[:20]}))
+# Threads of the clients would keep this process alive.
+os._exit(0)

@@ -1,0 +1,208 @@
+//! Bob attacks tables with row filters and masks. This file starts the processes for the scripts of this folder.
+//!
+//! **Invariant (I23):** each query equals that on a twin table, and no hidden value reaches Bob.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use clap::ValueEnum;
+use serde_json::{Value, json};
+
+use super::compare::{Edit, Outcome, build_with_edits};
+use super::{Options, Scenario};
+use crate::harness::{
+    Catalog, Cluster, Libra, Profile, SparkBuilder, SparkServer, free_port, run_users,
+    tokens_of_users,
+};
+use crate::report::Report;
+
+const ADMIN_TOKEN: &str = "a-token-of-the-operators-choice";
+const LOGINS: [(&str, &str); 3] = [
+    ("libra.security.authentication", "token"),
+    ("libra.security.roles.admin.users", "admins"),
+    ("libra.bootstrap-token", ADMIN_TOKEN),
+];
+const WITHOUT_BARRIER: Edit = [
+    "policies/ApplyPolicies.java",
+    "return new PolicyBarrier(tableOf(relation).orElseThrow(), policies, rows);",
+    "return rows;",
+];
+
+/// Queries under row filters and masks, beside a twin table: 3,000 queries (short: 100), and fixed cases.
+#[derive(Debug, clap::Args)]
+pub(super) struct Policies {
+    /// Runs only these parts.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Part>,
+    /// Has Delta and Iceberg on s3a too. Needs what `tests/lake.sh` installs.
+    #[arg(long)]
+    lake: bool,
+    /// Takes the barrier out of the plug-in. The run passes if the generator finds the marked word.
+    #[arg(long, conflicts_with = "only")]
+    without_barrier: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Part {
+    Cases,
+    Generator,
+    /// Needs `LIBRA_TEST_RANGER`, the output of `tests/ranger.sh`.
+    Ranger,
+}
+
+impl Scenario for Policies {
+    async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let jar = folder.path().join("libra-spark.jar");
+        if self.without_barrier {
+            build_with_edits(folder.path(), &jar, &[WITHOUT_BARRIER])?;
+        }
+        let catalog = Catalog::start(self.lake).await?;
+        let spark = || -> Result<SparkBuilder> {
+            let spark = match &catalog {
+                Catalog::Local(metastore) => metastore.spark(SparkServer::builder()),
+                Catalog::Lake(lake) => lake.spark(),
+            };
+            let spark = spark.conf("spark.driver.memory", "3g");
+            if self.without_barrier {
+                return Ok(spark.with_plugin_jar(&jar));
+            }
+            if self.has(Part::Ranger) {
+                return with_ranger(spark);
+            }
+            Ok(spark)
+        };
+        let (one, other) = tokio::try_join!(spark()?.start(), spark()?.start())?;
+        let cluster = LOGINS
+            .into_iter()
+            .fold(
+                Cluster::on(&format!("{},{}", one.address(), other.address())),
+                |cluster, (key, value)| cluster.set(key, value),
+            )
+            .profile(Profile::Patient)
+            .set("libra.rights", "on")
+            .set("libra.results.sole-writer", true)
+            .start()
+            .await?;
+        let nodes = [cluster.node(1)?, cluster.node(2)?, cluster.node(3)?];
+        let tokens = tokens_of_users(nodes[0], ADMIN_TOKEN).await?;
+        let formats: &[&str] = if self.lake {
+            &["parquet", "delta", "iceberg"]
+        } else {
+            &["parquet", "orc", "hive"]
+        };
+        let count = options.count(100, 3_000);
+        let order = json!({
+            "formats": formats, "nodes": nodes.map(|it| it.api.base()), "thrift": nodes[1].thrift(),
+            "livy": nodes[2].livy(), "seed": options.seed, "count": count, "outcome": folder.path().join("outcome"),
+        });
+        if self.has(Part::Cases) {
+            let ended = run_script("cases.py", nodes[0], &tokens, &order).await;
+            note_end("fixed cases", ended, report);
+        }
+        if self.without_barrier || self.has(Part::Generator) {
+            run_script("generator.py", nodes[0], &tokens, &order).await?;
+            let outcome = std::fs::read_to_string(folder.path().join("outcome"))?;
+            self.judge(serde_json::from_str(&outcome)?, count, report);
+        }
+        drop(cluster);
+        if self.has(Part::Ranger) {
+            note_end("cases of Ranger", check_ranger(&one, false).await, report);
+        }
+        Ok(())
+    }
+}
+
+impl Policies {
+    fn has(&self, part: Part) -> bool {
+        !self.without_barrier && (self.only.is_empty() || self.only.contains(&part))
+    }
+
+    fn judge(&self, outcome: Outcome, count: usize, report: &mut Report) {
+        for (name, count) in outcome.counts {
+            report.add(name, count);
+        }
+        for difference in outcome.differences {
+            if !self.without_barrier {
+                report.note(difference.clone());
+                report.broken(difference);
+            } else if difference.starts_with("Leak") {
+                report.add("leaks found", 1);
+            }
+        }
+        report.require("queries", count);
+        report.require("moves", 1);
+        if self.without_barrier {
+            report.require("leaks found", 1);
+        } else {
+            report.require("queries with rows", count / 4);
+            report.require("reused by coordinator", 1);
+        }
+    }
+}
+
+fn note_end(part: &str, ended: Result<()>, report: &mut Report) {
+    match ended {
+        Ok(()) => report.note(format!("the {part} have passed")),
+        Err(error) => {
+            report.note(format!("{error:#}"));
+            report.broken(format!("the {part} have failed"));
+        }
+    }
+}
+
+async fn run_script(name: &str, node: &Libra, tokens: &str, order: &Value) -> Result<()> {
+    let script = format!("../src/scenarios/policies/{name}");
+    run_users(&script, node, &[tokens, &order.to_string()]).await
+}
+
+fn ranger_jars() -> Result<String> {
+    std::env::var("LIBRA_TEST_RANGER")
+        .context("LIBRA_TEST_RANGER must be the output of tests/ranger.sh")
+}
+
+/// Adds Ranger's policy engine to a server.
+///
+/// # Errors
+/// If `LIBRA_TEST_RANGER` is not set.
+pub fn with_ranger(spark: SparkBuilder) -> Result<SparkBuilder> {
+    let jars = ranger_jars()?;
+    Ok(jars
+        .split(':')
+        .fold(spark, |it, jar| it.class_path(Path::new(jar))))
+}
+
+/// Runs the short form of the fixed cases, on a node with rights on.
+///
+/// # Errors
+/// If a case fails.
+pub async fn check_briefly(node: &Libra, tokens: &str, formats: &[&str]) -> Result<()> {
+    run_script(
+        "cases.py",
+        node,
+        tokens,
+        &json!({"formats": formats, "short": true}),
+    )
+    .await
+}
+
+/// Runs the cases of Ranger with a new node. The server must come from [`with_ranger`], and have no other node.
+///
+/// # Errors
+/// If a case fails.
+pub async fn check_ranger(spark: &SparkServer, is_short: bool) -> Result<()> {
+    let port = free_port()?;
+    let node = LOGINS
+        .into_iter()
+        .fold(Libra::on(&spark.address()), |node, (key, value)| {
+            node.set(key, value)
+        })
+        .set("libra.ranger.url", format!("http://127.0.0.1:{port}"))
+        .set("libra.ranger.service", "hive")
+        .set("libra.ranger.poll-seconds", 1)
+        .start()
+        .await?;
+    let tokens = tokens_of_users(&node, ADMIN_TOKEN).await?;
+    let order = json!({"port": port, "jars": ranger_jars()?, "short": is_short});
+    run_script("ranger.py", &node, &tokens, &order).await
+}

@@ -1,0 +1,329 @@
+//! What the coordinators do with row filters and masks. The stub hands out the plug-in's requests, and applies no policy.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use libra_proto::admin::TransferLeadershipRequest;
+use libra_tests::harness::{Cluster, until, until_some};
+use libra_tests::scene::{TIME_LIMIT, sql, stub};
+use libra_tests::stub::process::StubProcess;
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use super::{BOOTSTRAP, guarded_cluster, token};
+use crate::support::{Admin, Client, assert_contains};
+
+const APPLIED: &str = "eu on spark_catalog.hr.pay";
+
+pub(super) async fn stub_with_rights() -> Result<Arc<StubProcess>> {
+    let stub = stub().await?;
+    let none = json!({"next": 1, "operations": {}});
+    stub.configure(json!({"operations": none, "has_rights": true}))
+        .await?;
+    Ok(stub)
+}
+
+pub(super) async fn submit(client: &Client, directive: &str) -> Result<Value> {
+    let body = json!({"code": sql(directive).code});
+    client
+        .json(&format!("POST sessions/default/statements {body}"))
+        .await
+}
+
+async fn until_statement(
+    client: &Client,
+    submitted: &Value,
+    wanted: impl Fn(&Value) -> bool,
+) -> Result<Value> {
+    let path = format!(
+        "statements/{}",
+        submitted["jobId"].as_str().unwrap_or_default()
+    );
+    until_some(&path, TIME_LIMIT, || async {
+        Ok(Some(client.get(&path).await?).filter(&wanted))
+    })
+    .await
+}
+
+/// The rights that Spark has once it has run another statement of this client.
+pub(super) async fn rights_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
+    let submitted = submit(client, "rows=1").await?;
+    until_statement(client, &submitted, |it| it["state"] == "succeeded").await?;
+    Ok(stub.pushed_state().await?["rights"].take())
+}
+
+pub(super) fn filter() -> Value {
+    json!({
+        "table": ["spark_catalog", "hr", "pay"], "name": "eu", "kind": "ROW_FILTER", "columns": [],
+        "expression": "region = 'eu'", "to": ["everyone"], "except": ["hr", "etll"], "author": "alice",
+    })
+}
+
+/// Returns Libra's answer. The leader asks only a server that runs statements.
+pub(super) async fn ask(
+    stub: &StubProcess,
+    id: &str,
+    action: &str,
+    policy: Value,
+) -> Result<Value> {
+    let request = json!({
+        "id": id, "user": "alice", "revoke": false, "grants": [], "users": [], "all": false,
+        "object": {"exists": true, "owners": []}, "policy": {"action": action, "policy": policy},
+    });
+    stub.configure(json!({"grant_request": request})).await?;
+    until_some("the answer", TIME_LIMIT, || async {
+        Ok(Some(stub.take_grant_answer().await?).filter(|it| it["id"] == id))
+    })
+    .await
+}
+
+pub(super) async fn change_leader(cluster: &Cluster) -> Result<()> {
+    let old = Client::with_token(cluster.any()?, BOOTSTRAP)
+        .get("cluster")
+        .await?["leader"]
+        .as_u64();
+    let to_node = old.unwrap_or_default() % 3 + 1;
+    let mut request = tonic::Request::new(TransferLeadershipRequest { to_node });
+    request
+        .metadata_mut()
+        .insert("authorization", format!("Bearer {BOOTSTRAP}").parse()?);
+    cluster
+        .admin(to_node)
+        .await?
+        .transfer_leadership(request)
+        .await?;
+    Ok(())
+}
+
+/// Makes a backup, and restores it into the cluster that `start` returns.
+pub(super) async fn restored(
+    old: Cluster,
+    start: impl Future<Output = Result<Cluster>>,
+) -> Result<Cluster> {
+    let file = NamedTempFile::new()?.into_temp_path();
+    let backup = format!("$ backup {} --force", file.display());
+    Admin::with_token(old.node(1)?, BOOTSTRAP)
+        .script(&backup)
+        .await?;
+    drop(old);
+    let new = start.await?;
+    let restore = format!("$ restore {} --yes", file.display());
+    Admin::with_token(new.node(1)?, BOOTSTRAP)
+        .script(&restore)
+        .await?;
+    Ok(new)
+}
+
+pub(super) async fn metrics(client: &Client) -> Result<String> {
+    Ok(client
+        .send("GET /actuator/prometheus")
+        .await?
+        .expect(&[200])?
+        .text())
+}
+
+async fn names(client: &Client, query: &str) -> Result<Vec<Value>> {
+    let list = client.get(&format!("policies?{query}")).await?;
+    let policies = list["policies"].as_array().into_iter().flatten();
+    Ok(policies.map(|it| it["name"].clone()).collect())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()> {
+    let (stub, audit) = (stub_with_rights().await?, NamedTempFile::new()?);
+    let cluster = guarded_cluster(&stub).set("libra.rights", "on");
+    let cluster = cluster
+        .set("libra.audit.file", audit.path().display())
+        .start()
+        .await?;
+    let (node, apis) = (cluster.node(1)?, cluster.apis());
+    let (admin, root) = (
+        Admin::with_token(node, BOOTSTRAP),
+        Client::with_token(&apis[0], BOOTSTRAP),
+    );
+    let bob = token(node, "bob").await?;
+    let hana = Client::with_token(&apis[1], &token(node, "hana --group hr").await?);
+    submit(&root, "hang").await?;
+
+    let created = ask(&stub, "1", "CREATE", filter()).await?;
+    assert_eq!(created["error"], "");
+    assert_contains(&created["warnings"].to_string(), &["no user `etll`"]);
+    let mut stored = filter();
+    stored["except"][0] = json!("group hr");
+    until("a push without a new statement", TIME_LIMIT, || async {
+        Ok(stub.pushed_state().await?["rights"]["policies"] == json!([stored]))
+    })
+    .await?;
+    for (round, api) in apis.iter().enumerate() {
+        stored["expression"] = json!(format!("id > {round}"));
+        ask(&stub, &format!("round-{round}"), "REPLACE", stored.clone()).await?;
+        let rights = rights_of_next_statement(&stub, &Client::with_token(api, &bob)).await?;
+        assert_eq!(rights["policies"], json!([stored]));
+    }
+
+    change_leader(&cluster).await?;
+    assert_eq!(
+        ask(&stub, "1", "CREATE", filter()).await?,
+        created,
+        "its answer was lost"
+    );
+    let missing = json!({"table": stored["table"], "name": "us"});
+    for (id, action, policy, field, part) in [
+        ("2", "CREATE", filter(), "error", "exists already"),
+        (
+            "3",
+            "DROP",
+            missing.clone(),
+            "error",
+            "There is no policy us on spark_catalog.hr.pay",
+        ),
+        (
+            "4",
+            "DROP_IF_EXISTS",
+            missing,
+            "warnings",
+            "nothing to drop",
+        ),
+    ] {
+        assert_contains(
+            &ask(&stub, id, action, policy).await?[field].to_string(),
+            &[part],
+        );
+    }
+
+    let bob = Client::with_token(&apis[2], &bob);
+    for (client, query, count) in [
+        (&root, "", 1),
+        (&root, "user=bob&table=spark_catalog.hr", 1),
+        (&root, "user=hana", 0),
+        (&root, "table=spark_catalog.hr.other", 0),
+        (&bob, "", 1),
+        (&hana, "", 0),
+    ] {
+        assert_eq!(names(client, query).await?.len(), count, "{query}");
+    }
+    assert_eq!(bob.status("GET policies?user=hana").await?, 403);
+    let page = "GET /table?name=hr.pay accept:text/html";
+    assert_contains(
+        &bob.send(page).await?.text(),
+        &["id &gt; 2", "group:hr, user:etll"],
+    );
+    ensure!(!hana.send(page).await?.text().contains("id &gt; 2"));
+    admin
+        .script(
+            "$ rights grant OWN hr.pay --to hana
+             $ rights grant CODE --to bob
+             $ settings set rights report
+               exit 1
+               DROP POLICY",
+        )
+        .await?;
+    assert_eq!(
+        names(&hana, "").await?,
+        ["eu"],
+        "she may manage the table now"
+    );
+    assert_contains(
+        &admin.text("doctor").await?,
+        &["get around policies with their own programs: bob"],
+    );
+    assert_contains(
+        &admin.text("users hand-over alice --to hana").await?,
+        &[APPLIED],
+    );
+    until("the audit", TIME_LIMIT, || async {
+        let log = std::fs::read_to_string(&audit)?;
+        Ok(log
+            .lines()
+            .any(|it| it.contains("policy-changed") && it.contains("handed-over")))
+    })
+    .await?;
+
+    let new = restored(cluster, guarded_cluster(&stub).nodes(1).start()).await?;
+    let rights =
+        rights_of_next_statement(&stub, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
+    stored["author"] = json!("hana");
+    assert_eq!(
+        (&rights["mode"], &rights["policies"]),
+        (&json!("ON"), &json!([stored]))
+    );
+    Ok(())
+}
+
+/// It is long, because usage is recorded some 10 s after a statement's end.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
+    const COUNT: u64 = 987_654_321;
+    let stub = stub_with_rights().await?;
+    let cluster = guarded_cluster(&stub)
+        .set("libra.rights", "on")
+        .start()
+        .await?;
+    let root = Client::with_token(cluster.api(1)?, BOOTSTRAP);
+    let bob = Client::with_token(cluster.api(2)?, &token(cluster.node(1)?, "bob").await?);
+    let (bound, free) = (submit(&bob, "hang").await?, submit(&root, "hang").await?);
+    ask(&stub, "1", "CREATE", filter()).await?;
+    let report = async |policies: &[&str], core_ms: u64| {
+        let counts = json!({
+            "coreMs": core_ms, "policies": policies, "readBytes": COUNT, "writtenBytes": COUNT, "shuffleBytes": COUNT,
+            "spillBytes": COUNT, "tasks": COUNT, "failedTasks": COUNT, "preemptedTasks": COUNT,
+            "coreWait": {"holders": [], "sparedWork": []},
+        });
+        let id = |it: &Value| it["operationId"].as_str().unwrap_or_default().to_owned();
+        let operations = json!({id(&bound): counts, id(&free): {"tasks": 4, "readBytes": 2_000}});
+        stub.configure(json!({"operations": {"next": 1, "operations": operations}}))
+            .await
+    };
+
+    report(&[], 1_000).await?;
+    let early = until_statement(&bob, &bound, |it| it["waitingFor"]["reason"] == "core").await?;
+    ensure!(
+        early["usage"].is_null(),
+        "its policies are not known yet: {early}"
+    );
+    for (policies, seconds) in [(&[APPLIED][..], 2), (&[], 3)] {
+        report(policies, seconds * 1_000).await?;
+        let running = until_statement(&bob, &bound, |it| {
+            it["usage"]["coreSeconds"] == seconds as f64
+        })
+        .await?;
+        assert_eq!(
+            (&running["policies"], &running["usage"]["readBytes"]),
+            (&json!([APPLIED]), &json!(0))
+        );
+    }
+    report(&[APPLIED], 3_000).await?;
+    change_leader(&cluster).await?;
+    root.json(r#"PATCH pools/default {"maxReadBytes": 1000}"#)
+        .await?;
+    let failed = until_statement(&bob, &bound, |it| it["state"] == "failed").await?;
+    assert_contains(&failed["error"].to_string(), &["maxReadBytes"]);
+    until_statement(&root, &free, |it| it["usage"]["readBytes"] == 2_000).await?;
+
+    let page = format!(
+        "/statements/{}",
+        bound["jobId"].as_str().unwrap_or_default()
+    );
+    for api in cluster.apis() {
+        let root = Client::with_token(&api, BOOTSTRAP);
+        let sum = until_some("the sum of bob", TIME_LIMIT, || async {
+            let sums = root.get("usage?by=user").await?["usage"].take();
+            let mut sums = sums.as_array().into_iter().flatten();
+            Ok(sums
+                .find(|it| it["name"] == "bob" && it["coreSeconds"] == 3.0)
+                .cloned())
+        })
+        .await?;
+        let page = root
+            .send(&format!("GET {page} accept:text/html"))
+            .await?
+            .text();
+        assert_contains(&page, &[APPLIED, "would tell about hidden rows"]);
+        let list = root.get("statements").await?.to_string();
+        assert_contains(&list, &[APPLIED]);
+        for text in [sum.to_string(), page, list, metrics(&root).await?] {
+            ensure!(!text.contains(&COUNT.to_string()), "{text}");
+        }
+    }
+    Ok(())
+}
