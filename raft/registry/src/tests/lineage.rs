@@ -79,6 +79,7 @@ fn a_statement_stays_until_the_histories_have_its_tables() {
     let mut bench = with_ended(2);
     let settings = bench.registry.records.settings.get_or_insert_default();
     settings.retention_statements = 1;
+    settings.retention_ms = 3_600_000;
     let retirable = |bench: &Bench, later_ms| bench.registry.retirable(bench.now + later_ms, 9).0;
     assert_eq!(retirable(&bench, 0), [JobId(1)]);
     switch(&mut bench, true);

@@ -427,10 +427,14 @@ fn a_parked_session_connects_and_hits_without_asking_for_a_server() {
 fn a_hit_has_a_run_of_its_own_for_lineage() {
     let mut bench = bench();
     super::lineage::switch(&mut bench, true);
-    // Job 2 has hit before the tables of job 1 were known.
-    bench.done(super::lineage::reads(1, &["t"]));
-    bench.done(super::lineage::reads(2, &[]));
+    assert!(
+        !bench.hits() && bench.hits(),
+        "a changed node ends shortcuts"
+    );
+    // Job 4 has hit before the tables of job 3 were known.
+    bench.done(super::lineage::reads(3, &["t"]));
+    bench.done(super::lineage::reads(4, &[]));
     assert!(bench.hits());
-    let numbers = [1, 2, 3].map(|job| bench.statement(job).lineage_number);
+    let numbers = [3, 4, 5].map(|job| bench.statement(job).lineage_number);
     assert_eq!(numbers, [1, 2, 3]);
 }

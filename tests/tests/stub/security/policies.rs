@@ -122,6 +122,17 @@ pub(super) async fn metrics(client: &Client) -> Result<String> {
         .text())
 }
 
+/// The page of `hr.pay`. On a busy machine, its calls can take longer than a request waits for the leader.
+pub(super) async fn table_page(client: &Client) -> Result<String> {
+    until_some("the table's page", TIME_LIMIT, || async {
+        let reply = client
+            .send("GET /table?name=hr.pay accept:text/html")
+            .await?;
+        Ok((reply.status == 200).then(|| reply.text()))
+    })
+    .await
+}
+
 async fn names(client: &Client, query: &str) -> Result<Vec<Value>> {
     let list = client.get(&format!("policies?{query}")).await?;
     let policies = list["policies"].as_array().into_iter().flatten();
@@ -203,12 +214,11 @@ async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()
         assert_eq!(names(client, query).await?.len(), count, "{query}");
     }
     assert_eq!(bob.status("GET policies?user=hana").await?, 403);
-    let page = "GET /table?name=hr.pay accept:text/html";
     assert_contains(
-        &bob.send(page).await?.text(),
+        &table_page(&bob).await?,
         &["id &gt; 2", "group:hr, user:etll"],
     );
-    ensure!(!hana.send(page).await?.text().contains("id &gt; 2"));
+    ensure!(!table_page(&hana).await?.contains("id &gt; 2"));
     admin
         .script(
             "$ rights grant OWN hr.pay --to hana

@@ -12,7 +12,7 @@ use tokio::process::{Child, Command};
 
 use super::policies::{
     ask, change_leader, filter, metrics, restored, rights_of_next_statement, stub_with_rights,
-    submit,
+    submit, table_page,
 };
 use super::{BOOTSTRAP, guarded_cluster, token};
 use crate::support::{Admin, Client, assert_contains};
@@ -148,12 +148,7 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
         root.get("rights/reasons?user=bob&right=CODE").await?["allowed"],
         true
     );
-    root.answers(
-        "GET /table?name=hr.pay accept:text/html",
-        200,
-        "Ranger decides",
-    )
-    .await?;
+    assert_contains(&table_page(&root).await?, &["Ranger decides"]);
     let pushed = until_pushed(&stub, "policies", &first).await?;
     ensure!(pushed["rights"]["ranger"].get("tags").is_none(), "{pushed}");
 

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod nodes;
+mod outside;
 mod server_groups;
 mod spark;
 
@@ -190,9 +191,15 @@ fn set_last_clock(facts: &mut Facts, ahead_ms: i64, max_error_ms: i64) {
 }
 
 fn rows() -> impl Iterator<Item = &'static Row> {
-    [cluster::ROWS, nodes::ROWS, server_groups::ROWS, spark::ROWS]
-        .into_iter()
-        .flatten()
+    [
+        cluster::ROWS,
+        nodes::ROWS,
+        outside::ROWS,
+        server_groups::ROWS,
+        spark::ROWS,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 #[test]
