@@ -132,10 +132,7 @@ impl StatementService {
         let resets = session.and_then(|s| s.resets.last()).map_or(0, |r| r.at_ms);
         let measured = || {
             let measured = self.measured_usage(&record.server, &record.operation_id);
-            // A policy may still apply, and this node's last report may be from before. So counts wait for the record.
-            measured.filter(|it| {
-                it.is_bound || !registry.may_hide_data() && (it.has_tasks || it.usage.tasks > 0)
-            })
+            measured.filter(|it| it.is_bound || it.has_tasks || it.usage.tasks > 0)
         };
         let policies = match self
             .servers

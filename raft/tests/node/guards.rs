@@ -72,7 +72,7 @@ async fn a_directory_of_another_format_is_refused_and_left_unchanged() {
     assert!(contents() == before, "the directory was changed");
 
     fs::write(dir.path().join("version"), "libra-raft 7\n").unwrap();
-    let words = ["format 7", "at most 3", "newer Libra"];
+    let words = ["format 7", "at most 4", "newer Libra"];
     let error = refused(options(dir.path()), &words).await;
     assert!(matches!(error, StartError::NewerFormat { .. }), "{error}");
 }

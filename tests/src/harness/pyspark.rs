@@ -13,7 +13,7 @@ use super::process::GroupProcess;
 use super::variables::required;
 
 /// Time limit for one script of [`run_users`]. It is long enough for many repetitions; nextest ends other tests earlier.
-const USERS_TIME_LIMIT: Duration = Duration::from_secs(1_800);
+const USERS_TIME_LIMIT: Duration = Duration::from_hours(2);
 
 /// The folder with the Python package `libra_kit`.
 const KIT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");

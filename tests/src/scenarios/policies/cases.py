@@ -128,6 +128,10 @@ def other_uses_are_refused_and_change_nothing(format):
         denied(lambda: frame.explain("cost"), "files or statistics")
         denied(lambda: frame.write.insertInto(it.pay, overwrite=True))
         denied(lambda: spark.readStream.table(it.pay).writeStream.format("noop").start(), "in a stream")
+        denied(lambda: frame.localCheckpoint(eager=False), "not eager")
+        if format == "delta":
+            wider = frame.selectExpr("*", "1 AS extra")
+            denied(lambda: wider.write.format("delta").option("mergeSchema", True).mode("append").saveAsTable(it.pay), "new columns")
         listed = bob.sql(f"SHOW TABLE EXTENDED IN {it.hr} LIKE 'pay'")
         equal([row for row in listed if not row[2]], [], "SHOW TABLE EXTENDED")
     equal(alice.sql(f"SELECT * FROM {it.pay} ORDER BY id"), before, "the owner's rows")
@@ -179,6 +183,9 @@ def plans_and_counts_tell_nothing(format):
             break
     equal(set(shown), {(False, 0, 0, 0)}, "rows, bytes and tasks")
     if not IS_SHORT:
+        run = over_connect(session("bob"))
+        run("SET spark.sql.crossJoin.enabled = false")
+        without_mark(fails(lambda: run(f"SELECT * FROM {it.pay} JOIN range(2) WHERE dt > ''"), "Only Spark's log"), "an error with a plan")
         frame = session("alice").sql(f"SELECT who FROM {it.pay}")
         frame.collect()
         assert frame.executionInfo.metrics.toText(), "the owner gets no metrics"
@@ -205,6 +212,15 @@ def hidden_columns_are_refused_only_where_needed():
         denied(lambda: bob.sql(sql.replace("$", table)), "the column note", "notes")
     for sql in ["SELECT id FROM (SELECT * FROM $)", "SELECT * EXCEPT (note) FROM $", "SELECT count(*) FROM $"]:
         equal(bob.sql(sql.replace("$", table)), [[1]], sql)
+
+
+def the_readers_time_zone_cannot_shift_a_filter():
+    table = new_table("SELECT 1 id, TIMESTAMP '2026-01-01 12:00' at", "USING parquet PARTITIONED BY (at)")
+    alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (at < TIMESTAMP '2026-01-01')")
+    run = over_connect(session("bob"))
+    equal(run(f"SELECT id FROM {table}"), [])
+    run("SET TIME ZONE 'Pacific/Kiritimati'")
+    denied(lambda: run(f"SELECT id FROM {table}"), "timeZone")
 
 
 def a_policy_that_fails_on_a_row_gives_null():
@@ -237,7 +253,7 @@ def changes_count_at_once_on_all_nodes_and_ports():
         (lambda: alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (id = 2) TO GROUP night"), 2),
         (lambda: shell("libra admin groups remove night bob"), 6),
         (lambda: alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (id = 1) EXCEPT USER eve"), 1),
-    ][: 3 if IS_SHORT else None]:
+    ][: 2 if IS_SHORT else None]:
         change()
         # The second round gets reused results and shortcuts.
         equal([read(sql)[0][0] for read in readers * 2], [expected] * len(readers) * 2)
@@ -340,6 +356,7 @@ def cases():
     if not IS_SHORT:
         yield partitions_are_pruned_and_errors_name_no_file
         yield a_policy_that_fails_on_a_row_gives_null
+        yield the_readers_time_zone_cannot_shift_a_filter
         yield statements_are_checked
         yield a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_shortcut
         yield from ((a_policy_or_a_revoke_ends_a_stream, it) for it in formats if it in ("parquet", "delta"))

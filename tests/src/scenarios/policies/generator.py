@@ -116,7 +116,7 @@ class Attacker:
         statement = without_mark(self.rest.run(sql), "the statement")
         if "reusedBy" in statement and "hr_" in sql:
             count(f"reused by {statement['reusedBy']}")
-        if looks_everywhere and "hr_" in sql:
+        elif looks_everywhere and "hr_" in sql:
             job = statement["jobId"]
             without_mark(self.rest.call("GET", f"statements/{job}/profile"), "the profile")
             without_mark(self.rest.page(f"/api/v1/statements/{job}/events"), "the events")

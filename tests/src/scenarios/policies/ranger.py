@@ -100,6 +100,9 @@ def access_deny_roles_and_owners():
     denied(lambda: bob.sql("SELECT * FROM rg.pay"), "the column note", "ranger-4")
     denied(lambda: bob.sql("INSERT INTO rg.pay SELECT * FROM rg.pay"), "`update`")
     denied(lambda: bob.sql("DROP TABLE rg.pay"), "`drop`")
+    if not IS_SHORT:
+        serve(policy(3, "rg.pay.*", policyItems=[item("select update", users=["bob"])]), policy(4, "rg.pay.note", denyPolicyItems=[item("select", users=["bob"])]))
+        denied(lambda: bob.sql("TRUNCATE TABLE rg.pay"), "ranger-4")
 
 
 def filters_and_masks():

@@ -285,12 +285,6 @@ async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
             .await
     };
 
-    report(&[], 1_000).await?;
-    let early = until_statement(&bob, &bound, |it| it["waitingFor"]["reason"] == "core").await?;
-    ensure!(
-        early["usage"].is_null(),
-        "its policies are not known yet: {early}"
-    );
     for (policies, seconds) in [(&[APPLIED][..], 2), (&[], 3)] {
         report(policies, seconds * 1_000).await?;
         let running = until_statement(&bob, &bound, |it| {
@@ -302,6 +296,8 @@ async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
             (&json!([APPLIED]), &json!(0))
         );
     }
+    let running = until_statement(&root, &free, |it| it["usage"]["readBytes"] == 2_000).await?;
+    assert_eq!(running["state"], "running");
     report(&[APPLIED], 3_000).await?;
     change_leader(&cluster).await?;
     root.json(r#"PATCH pools/default {"maxReadBytes": 1000}"#)

@@ -1,5 +1,6 @@
 package org.libra.spark;
 
+import java.util.Optional;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.sql.SparkSessionExtensions;
@@ -51,7 +52,7 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
       StreamWatcher.install(
           hooks,
           (plan, session) -> recordTables(plan, session, true),
-          (plan, session) -> {},
+          (plan, session, before) -> Optional.empty(),
           (operation, progress) -> BatchListener.recordStream(progress));
       LibraExtensions.installForBatch(hooks, context.get());
     }

@@ -103,10 +103,7 @@ final class LibraExtensions {
     // After the check of rights, so that nobody can lock or probe a checkpoint without a right on
     // it.
     StreamWatcher.install(
-        hooks,
-        RightsCheck::recordStream,
-        RightsCheck::checkAnalyzedPlan,
-        OperationTracker::recordStream);
+        hooks, RightsCheck::recordStream, RightsCheck::newRefusal, OperationTracker::recordStream);
     hooks.beforeAnalysis(CheckProcedureRights::new);
     hooks.beforeAnalysis(CheckTableFormatRights::new);
     hooks.beforeAnalysis(session -> new CheckFileQueryRights());

@@ -80,6 +80,23 @@ class PoliciesTest {
   }
 
   @Test
+  void aFilterComparesCharColumnsWithTheirPadding() {
+    admin.run(
+        "CREATE TABLE padded (id INT, region CHAR(5)) USING parquet",
+        "INSERT INTO padded VALUES (1, 'eu'), (2, 'us')");
+    server.grant("SELECT", "default.padded", "bob");
+    server.addPolicy("default.padded", "", "region <> 'us'");
+    assertEquals("[1,eu   ]", bob.run("SELECT * FROM padded"));
+  }
+
+  @Test
+  void aReaderCannotMakeTheTableOfAFilterLookEmpty() {
+    String key = "spark.sql.files.ignoreCorruptFiles";
+    String refusal = server.session("bob").attempt("SET " + key + " = true", "SELECT id FROM pay");
+    assertTrue(refusal.contains(ServerWithRights.DENIED) && refusal.contains(key), refusal);
+  }
+
+  @Test
   void aViewMayUseIsMember() {
     admin.run("CREATE VIEW membership AS SELECT is_member('nobody') AS answer");
     assertEquals("[false]", admin.run("SELECT * FROM membership"));

@@ -12,7 +12,7 @@ import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
-import org.apache.spark.sql.streaming.OutputMode;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
@@ -47,9 +47,7 @@ public final class UsesUnderPolicies {
           "ShowColumns",
           "ShowColumnsCommand",
           "ShowDeltaTableColumnsCommand",
-          "UncacheTable",
-          "WriteToMicroBatchDataSource",
-          "WriteToStream");
+          "UncacheTable");
 
   /** Spark adds these options itself: the folder, and one for Hive's Parquet tables. */
   private static final Set<String> OPTIONS_OF_SPARK = Set.of("path", "mergeschema");
@@ -60,6 +58,9 @@ public final class UsesUnderPolicies {
   public static String refusalOfCommand(LogicalPlan command, String name) {
     if (command instanceof AppendData append && isMerge(append)) {
       return "with MERGE";
+    }
+    if (command instanceof AppendData append && addsColumns(append)) {
+      return "with new columns";
     }
     if (!COMMANDS.contains(name)) {
       return "with " + name;
@@ -72,7 +73,6 @@ public final class UsesUnderPolicies {
     boolean overwrites =
         Boolean.TRUE.equals(Plans.field(command, "overwrite"))
             || (Plans.field(command, "mode") instanceof SaveMode mode && mode != SaveMode.Append)
-            || OutputMode.Complete().equals(Plans.field(command, "outputMode"))
             || (command instanceof AppendData append
                 && append.writeOptions().keys().exists(key -> key.matches("(?is)replace.*")));
     return overwrites ? "with an overwrite" : null;
@@ -85,6 +85,15 @@ public final class UsesUnderPolicies {
   private static boolean isMerge(AppendData append) {
     AttributeSet target = ((LogicalPlan) append.table()).outputSet();
     return append.query().collectLeaves().exists(leaf -> leaf.output().exists(target::contains));
+  }
+
+  /** A new column could capture a name in a policy, such as {@code current_date}. */
+  private static boolean addsColumns(AppendData append) {
+    StructType table = ((LogicalPlan) append.table()).schema();
+    return append
+        .query()
+        .schema()
+        .exists(column -> !table.exists(it -> it.name().equalsIgnoreCase(column.name())));
   }
 
   /** Judges a relation that reads this table. Policies fit only its plain, present rows. */

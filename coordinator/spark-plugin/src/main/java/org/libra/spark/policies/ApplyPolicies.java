@@ -22,13 +22,22 @@ import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.View;
+import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.execution.CostMode$;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.ExplainCommand;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.TextBasedFileFormat;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.StructField;
+import org.apache.spark.sql.types.StructType;
+import org.apache.spark.sql.types.TimestampType;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hooks;
 import org.libra.spark.common.PlanRewrite;
@@ -65,6 +74,13 @@ import scala.jdk.javaapi.CollectionConverters;
  */
 public record ApplyPolicies(SparkSession session) implements PlanRule {
   private static final Logger LOG = LoggerFactory.getLogger(ApplyPolicies.class);
+
+  /** With these, a reader could make the table of a filter look empty, or change its dates. */
+  private static final List<String> SETTINGS_OF_SCANS =
+      List.of(
+          "spark.sql.files.ignoreCorruptFiles",
+          "spark.sql.files.ignoreMissingFiles",
+          "spark.sql.legacy.timeParserPolicy");
 
   public static void install(Hooks hooks) {
     IsMember.install();
@@ -176,13 +192,48 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
     if (CallStack.isCollectingFilesOrStatistics()) {
       throw TableUses.refuse(policies, "with its files or statistics");
     }
+    if (RedactingServerCall.isLazyCheckpoint()) {
+      throw TableUses.refuse(policies, "in a checkpoint that is not eager");
+    }
     OperationTracker.recordPolicies(policies.stream().map(Policy::label).toList());
     LogicalPlan rows = rowsUnder(policies, relation, ApplyPolicies::refuseBrokenPolicy);
+    for (String key : settingsOfScans(rows)) {
+      if (!session.conf().get(key).equals(PolicyExpressions.cleanSession().conf().get(key))) {
+        throw TableUses.refuse(
+            policies, "while the session has its own " + key + " (RESET removes it)");
+      }
+    }
     RedactingServerCall.protect(rows);
     if (CallStack.isPrintingPlan()) {
       rows = rows.transformUpWithSubqueries(new PlanRewrite<LogicalPlan>(this::opaque));
     }
     return new PolicyBarrier(tableOf(relation).orElseThrow(), policies, rows);
+  }
+
+  /**
+   * Returns the reader's settings that decide which values the scans of this plan give a policy.
+   */
+  private static List<String> settingsOfScans(LogicalPlan rows) {
+    List<String> keys = new ArrayList<>(SETTINGS_OF_SCANS);
+    if (Plans.allNodes(rows).stream().anyMatch(ApplyPolicies::parsesTimestamps)) {
+      keys.add("spark.sql.session.timeZone");
+    }
+    return keys;
+  }
+
+  /** Returns whether a relation has timestamps as text, in its files or in the names of folders. */
+  private static boolean parsesTimestamps(LogicalPlan node) {
+    DataType parsed = DataTypes.NullType;
+    if (node instanceof HiveTableRelation) {
+      parsed = node.schema();
+    } else if (node instanceof LogicalRelation it
+        && it.relation() instanceof HadoopFsRelation files) {
+      parsed =
+          files.fileFormat() instanceof TextBasedFileFormat
+              ? files.schema()
+              : files.partitionSchema();
+    }
+    return parsed.existsRecursively(TimestampType.class::isInstance);
   }
 
   private LogicalPlan opaque(LogicalPlan node) {
@@ -235,7 +286,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
       List<Policy> policies,
       LogicalPlan relation,
       BiFunction<Policy, Exception, RuntimeException> refuse) {
-    LogicalPlan rows = ((MultiInstanceRelation) relation).newInstance();
+    LogicalPlan rows = withPadding(((MultiInstanceRelation) relation).newInstance());
     Seq<Attribute> clear = rows.output();
     List<Expression> values = new ArrayList<>(CollectionConverters.asJava(clear));
     for (Policy policy : policies) {
@@ -268,6 +319,41 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
               Plans.seq(List.of())));
     }
     return new Project(Plans.seq(columns), rows);
+  }
+
+  /**
+   * Pads the columns of type CHAR, and marks them for the analyzer. Spark does that above the
+   * relation, so a filter such as {@code region <> 'us'} would be true for all rows.
+   */
+  private static LogicalPlan withPadding(LogicalPlan relation) {
+    StructType declared =
+        relation instanceof LogicalRelation it
+            ? it.catalogTable().get().schema()
+            : relation instanceof HiveTableRelation it
+                ? it.tableMeta().schema()
+                : CatalogV2Util.v2ColumnsToStructType(
+                    ((DataSourceV2Relation) relation).table().columns());
+    StructType marked = CharVarcharUtils.replaceCharVarcharWithStringInSchema(declared);
+    List<NamedExpression> columns = new ArrayList<>();
+    for (Attribute column : CollectionConverters.asJava(relation.output())) {
+      Option<StructField> field = marked.find(it -> it.name().equalsIgnoreCase(column.name()));
+      Attribute typed =
+          column.withMetadata(field.isDefined() ? field.get().metadata() : column.metadata());
+      Expression padded = CharVarcharUtils.addPaddingForScan(typed);
+      columns.add(
+          padded instanceof Attribute
+              ? column
+              : new Alias(
+                  padded,
+                  column.name(),
+                  NamedExpression.newExprId(),
+                  Plans.seq(List.of()),
+                  Option.apply(typed.metadata()),
+                  Plans.seq(List.of())));
+    }
+    return columns.stream().anyMatch(Alias.class::isInstance)
+        ? new Project(Plans.seq(columns), relation)
+        : relation;
   }
 
   private static void replaceColumn(

@@ -53,7 +53,7 @@ final class PolicyExpressions {
 
   private PolicyExpressions() {}
 
-  private static synchronized SparkSession cleanSession() {
+  static synchronized SparkSession cleanSession() {
     SparkSession first = SparkSession.getDefaultSession().get();
     if (cleanSession == null || cleanSession.sparkContext() != first.sparkContext()) {
       cleanSession = first.newSession();

@@ -3,6 +3,8 @@ package org.libra.spark.policies;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.ExecutePlanResponse;
 import org.apache.spark.connect.proto.ReattachExecuteRequest;
@@ -25,13 +27,22 @@ import org.sparkproject.connect.grpc.Status;
 
 /**
  * Removes what could tell about hidden rows from the responses of an operation under a policy: the
- * metrics of its operators, the progress of its tasks, and errors that name a file.
+ * metrics of its operators, the progress of its tasks, and errors that name a file or print a plan.
  */
 public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<Q, A> {
   private static final Logger LOG = LoggerFactory.getLogger(RedactingServerCall.class);
 
-  /** The error class that names a file, also one outside of the table's folder. */
-  private static final String FAILED_READ = "FAILED_READ_FILE";
+  /** Matches an error that names a file, or has a line of a plan. A scan lists its partitions. */
+  private static final Pattern FILE_OR_PLAN =
+      Pattern.compile("FAILED_READ_FILE|Pruned Partitions|[+:]- ");
+
+  /** Spark cuts long messages off, but gives the client the rest on request. */
+  private static final int MAX_CHECKED_LENGTH = 1_000;
+
+  private static final Pattern ERROR_CLASS = Pattern.compile("\\[([A-Z][A-Z_.\\d]++)]");
+
+  /** The operations that create a checkpoint whose scan runs in a later operation. */
+  private static final Map<String, Boolean> LAZY_CHECKPOINTS = BoundedMaps.withMaxSize(100_000);
 
   /**
    * The folders that each operation reads under a policy. The limit is far above the number of
@@ -67,10 +78,19 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
     return operation.isEmpty() ? "thread " + Thread.currentThread().getName() : operation;
   }
 
+  /** Returns whether the plan of this thread will run in an operation that is not redacted. */
+  static boolean isLazyCheckpoint() {
+    return LAZY_CHECKPOINTS.containsKey(DriverContext.operationId());
+  }
+
   /** Call this with the request of the call. */
   public void onRequest(Object request) {
     if (request instanceof ExecutePlanRequest execute) {
       operation = execute.getOperationId();
+      org.apache.spark.connect.proto.Command command = execute.getPlan().getCommand();
+      if (command.hasCheckpointCommand() && !command.getCheckpointCommand().getEager()) {
+        LAZY_CHECKPOINTS.put(operation, true);
+      }
     } else if (request instanceof ReattachExecuteRequest reattach) {
       operation = reattach.getOperationId();
     }
@@ -97,16 +117,19 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
     Set<String> folders = operation.isEmpty() ? FOLDERS.remove(keyOf("")) : FOLDERS.get(operation);
     String error = String.valueOf(status.getDescription());
     if (folders == null
-        || !(error.contains(FAILED_READ) || folders.stream().anyMatch(error::contains))) {
+        || !(error.length() > MAX_CHECKED_LENGTH
+            || FILE_OR_PLAN.matcher(error).find()
+            || folders.stream().anyMatch(error::contains))) {
       super.close(status, trailers);
       return;
     }
     LOG.warn("the operation {} has failed under a policy: {}", operation, error);
+    Matcher errorClass = ERROR_CLASS.matcher(error);
     Errors.failCall(
         delegate(),
-        FAILED_READ,
-        "KD001",
-        "Spark could not use a file of a table with a policy. Only Spark's log names the file."
-            + " If the table was overwritten meanwhile, run the statement again.");
+        errorClass.lookingAt() ? errorClass.group(1) : "LIBRA_ERROR_REDACTED",
+        "42000",
+        "Spark's message could show files or partitions of a table with a policy. Only Spark's log"
+            + " has it.");
   }
 }

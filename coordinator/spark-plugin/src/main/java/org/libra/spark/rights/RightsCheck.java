@@ -2,9 +2,11 @@ package org.libra.spark.rights;
 
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.spark.connect.proto.AddArtifactsRequest;
@@ -109,6 +111,32 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     RequiredRights needs = new RequiredRights(session, Grants.current());
     needs.add(plan, Caller.current());
     OperationTracker.recordTables(needs.tablesRead(), needs.tablesWritten());
+  }
+
+  /**
+   * Says why the present grants and policies forbid a plan that earlier ones allowed. What both
+   * refuse is no reason: an unavailable catalog, for example, makes every owner lack rights.
+   */
+  public static Optional<String> newRefusal(LogicalPlan plan, SparkSession session, Grants before) {
+    Set<RequiredRight> missing = enforced(plan, session, Grants.current());
+    if (!missing.isEmpty()) {
+      missing.removeAll(enforced(plan, session, before));
+    }
+    return missing.isEmpty()
+        ? Optional.empty()
+        : Optional.of(message(List.copyOf(missing), Caller.current()));
+  }
+
+  private static Set<RequiredRight> enforced(
+      LogicalPlan plan, SparkSession session, Grants grants) {
+    Set<RequiredRight> missing = new LinkedHashSet<>();
+    if (grants.isEnforcedFor(Caller.current())) {
+      RequiredRights needs = new RequiredRights(session, grants);
+      needs.add(plan, Caller.current());
+      missing.addAll(needs.missing());
+      missing.addAll(needs.uses().forbiddenByPolicies());
+    }
+    return missing;
   }
 
   /** Checks a plan just after its analysis. */

@@ -244,8 +244,12 @@ public final class TableUses {
       StructType columns = columnsOf(use);
       policies.addAll(grants.ranger.filterAndMasks(reader, owned, columns));
       // Access to columns is a right, so inside a view that of its owner counts.
-      if (use.need().right() == Right.SELECT && !use.need().caller().isAdmin()) {
-        policies.addAll(grants.ranger.hiddenColumns(use.need().caller(), owned, columns));
+      Caller user = use.need().caller();
+      List<Policy> hidden =
+          user.isAdmin() ? List.of() : grants.ranger.hiddenColumns(user, owned, columns);
+      // A user who may only write the table has no view of it that a write could store.
+      if (use.need().right() == Right.SELECT || hidden.size() < columns.size()) {
+        policies.addAll(hidden);
       }
     }
     return policies;

@@ -1,9 +1,12 @@
 package org.libra.spark.streams;
 
+import java.io.IOException;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BiConsumer;
+import java.util.function.Function;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.classic.SparkSession;
@@ -48,17 +51,22 @@ public final class StreamWatcher {
   private final Thread starter = Thread.currentThread();
   private final CheckpointLock lock = new CheckpointLock();
   private final ProgressReader progress = new ProgressReader();
-  private final Runnable checkRights;
-  private Grants checkedGrants;
+  private final Function<Grants, Optional<String>> newRefusal;
+  private Grants checkedGrants = Grants.current();
   private volatile boolean isStartOver;
   private volatile StreamExecution query;
+
+  /** Says why a change since {@code before} forbids a plan to the current caller, if it does. */
+  public interface RightsRecheck {
+    Optional<String> newRefusal(LogicalPlan plan, SparkSession session, Grants before);
+  }
 
   private StreamWatcher(
       SparkSession session,
       String checkpoint,
       BiConsumer<String, StreamProgress> reports,
-      Runnable checkRights) {
-    this.checkRights = checkRights;
+      Function<Grants, Optional<String>> newRefusal) {
+    this.newRefusal = newRefusal;
     this.session = session;
     this.checkpoint = checkpoint;
     this.reports = reports;
@@ -68,29 +76,24 @@ public final class StreamWatcher {
    * Gives each new streaming query a watcher.
    *
    * @param starts gets the plan of each query that may start
-   * @param check throws if the caller may no longer start a query with this plan
+   * @param check is asked for each running query after a change of the grants or policies
    * @param reports gets the id of the query's operation, and its progress: each second, and at the
    *     end
    */
   public static void install(
       Hooks hooks,
       BiConsumer<LogicalPlan, SparkSession> starts,
-      BiConsumer<LogicalPlan, SparkSession> check,
+      RightsRecheck check,
       BiConsumer<String, StreamProgress> reports) {
     hooks.checkAnalysis(
         (plan, session) -> {
           if (plan instanceof WriteToStream stream) {
             Caller caller = Caller.current();
-            Runnable checkRights =
-                () ->
+            Function<Grants, Optional<String>> newRefusal =
+                before ->
                     caller.call(
-                        () ->
-                            session.withActive(
-                                () -> {
-                                  check.accept(plan, session);
-                                  return null;
-                                }));
-            new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports, checkRights)
+                        () -> session.withActive(() -> check.newRefusal(plan, session, before)));
+            new StreamWatcher(session, stream.resolvedCheckpointLocation(), reports, newRefusal)
                 .start(stream);
             starts.accept(plan, session);
             reportScope(stream);
@@ -192,18 +195,26 @@ public final class StreamWatcher {
     }
     try {
       lock.checkStillHeld();
-      Grants grants = Grants.current();
-      if (grants != checkedGrants) {
-        checkRights.run();
-        checkedGrants = grants;
+    } catch (IOException lost) {
+      // An operator took this process for dead.
+      stop(lost);
+      return true;
+    }
+    Grants grants = Grants.current();
+    if (grants != checkedGrants) {
+      Optional<String> refusal = newRefusal.apply(checkedGrants);
+      checkedGrants = grants;
+      if (refusal.isPresent()) {
+        stop(new SecurityException("[" + Errors.PERMISSION_DENIED + "] " + refusal.get()));
       }
-    } catch (Exception cause) {
-      // An operator took this process for dead, or the user has lost a right. Without a cause, the
-      // stop would look like a success.
-      query.streamDeathCause_$eq(failure(cause));
-      query.stop();
     }
     return true;
+  }
+
+  /** Without a cause, the stop would look like a success. */
+  private void stop(Exception cause) throws Exception {
+    query.streamDeathCause_$eq(failure(cause));
+    query.stop();
   }
 
   private StreamingQueryException failure(Exception cause) {

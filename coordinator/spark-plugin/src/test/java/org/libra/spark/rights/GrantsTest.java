@@ -48,7 +48,9 @@ class GrantsTest {
   }
 
   private static PoolsAndRightsUpdate.Rights rights(String text) throws IOException {
-    return Json.read(json(text).toString(), PoolsAndRightsUpdate.Rights.class);
+    ObjectNode rights = (ObjectNode) json(text);
+    rights.putArray("policies");
+    return Json.read(rights.toString(), PoolsAndRightsUpdate.Rights.class);
   }
 
   private static boolean allow(Caller caller, Right right, Securable object) {
