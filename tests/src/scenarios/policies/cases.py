@@ -68,6 +68,7 @@ REFUSED_BY_FORMAT = {
 }
 tables = {}
 spark = session("bob")
+spark.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")
 
 
 def new_table(select, layout="USING parquet"):
@@ -314,7 +315,7 @@ def a_new_row_of_the_mapping_table_counts_at_once_and_a_clock_allows_no_shortcut
     alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id IN (SELECT id FROM {teams}))")
     sql = f"SELECT sum(id) FROM {table}"
     hit = wait_until("a shortcut", lambda: (it := bob.run(sql)).get("reusedBy") == "coordinator" and it, seconds=60)
-    equal(hit["policies"], [f"p on spark_catalog.{table}"])
+    eventually(lambda: bob.current(hit).get("policies"), [f"p on spark_catalog.{table}"], "the policies of a hit")
     alice.sql(f"INSERT INTO {teams} VALUES (2)")
     equal(bob.sql(sql), [[3]])
     alice.sql(f"CREATE OR REPLACE POLICY p ON {table} ROW FILTER (TIMESTAMP 'now' > TIMESTAMP '2000-01-01')")
