@@ -5,12 +5,14 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::ptr::{null, null_mut};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use crate::context::Context;
 use crate::error::{Cause, Error};
 use crate::library::{
     CONTINUE_NEEDED, Input, Library, Oid, Oids, Output, Owned, Store, delete_context, library,
 };
+use crate::replay::{EmptyCache, time_and_allowed_skew};
 
 /// The uses of a credential.
 const INITIATE: c_int = 1;
@@ -20,7 +22,14 @@ const MUTUAL: u32 = 2;
 const ANONYMOUS: u32 = 64;
 const NO_TIME_LIMIT: u32 = u32::MAX;
 
-/// The keys of services, or the ticket of a client.
+/// The keys in a keytab, for one login.
+#[derive(Debug)]
+pub struct ServiceKeys {
+    credential: Credential,
+    replay_cache: EmptyCache,
+}
+
+/// The ticket of a client.
 #[derive(Debug)]
 pub struct Credential {
     owned: Owned,
@@ -37,6 +46,11 @@ pub struct Accepted {
     /// Proves the service to the client. Empty if the client has not asked for that.
     pub reply: Vec<u8>,
     pub context: Context,
+    /// The same for a token and its replays, and different for all others.
+    pub tag: Vec<u8>,
+    /// The time of the login, since the Unix epoch. The client's clock differs from it by at most `allowed_skew`.
+    pub time: Duration,
+    pub allowed_skew: Duration,
 }
 
 /// The name of a service.
@@ -47,15 +61,32 @@ pub enum Service<'a> {
     Principal(&'a str),
 }
 
-impl Credential {
-    /// All keys in a keytab, as the file is now. The file `replay_cache` remembers the accepted tokens.
+impl ServiceKeys {
+    /// All keys in a keytab, as the file is now. `folder` is for a temporary file.
     ///
     /// # Errors
     /// If the library or the keytab is missing.
-    pub fn of_services(keytab: &Path, replay_cache: &Path) -> Result<Self, Error> {
+    pub fn open(keytab: &Path, folder: &Path) -> Result<Self, Error> {
+        let replay_cache = EmptyCache::new(folder)?;
+        Ok(Self {
+            credential: Self::acquire(keytab, &replay_cache.path())?,
+            replay_cache,
+        })
+    }
+
+    /// Checks what [`Self::open`] needs, but for the folder.
+    ///
+    /// # Errors
+    /// If the library is missing or too old, or the keytab is missing.
+    pub fn check(keytab: &Path) -> Result<(), Error> {
+        // Only a login opens the replay cache.
+        Self::acquire(keytab, Path::new("/dev/null")).map(drop)
+    }
+
+    fn acquire(keytab: &Path, replay_cache: &Path) -> Result<Credential, Error> {
         let (keytab, cache) = (place("FILE", keytab)?, place("file2", replay_cache)?);
         let store = [(c"keytab", &*keytab), (c"rcache", &*cache)];
-        let credential = Self::acquire(None, ACCEPT, &[Oid::KERBEROS, Oid::SPNEGO], &store)?;
+        let credential = Credential::acquire(None, ACCEPT, &[Oid::KERBEROS, Oid::SPNEGO], &store)?;
         let (library, handle) = (library()?, credential.owned.handle);
         // Otherwise SPNEGO would offer each mechanism that is installed, such as NTLM.
         // SAFETY: the credential is live, and the library copies the set.
@@ -65,6 +96,73 @@ impl Credential {
         Ok(credential)
     }
 
+    /// Checks a client's token: plain Kerberos, or Kerberos in the first token of SPNEGO. It needs no KDC. A ticket that
+    /// the client forwards is dropped. **The caller must refuse a replay,** by [`Accepted::tag`].
+    ///
+    /// # Errors
+    /// If the token is not valid.
+    pub fn accept(self, token: &[u8]) -> Result<Accepted, Error> {
+        let library = library()?;
+        let mut context = Owned::new(delete_context);
+        let mut client = Owned::new(library.gss_release_name);
+        let mut service = Owned::new(library.gss_release_name);
+        let (token, mut reply, mut mechanism, mut flags) =
+            (Input::new(token), Output::new(), null(), 0);
+        // SAFETY: the credential is live, and the other pointers are to live values. Those that are null are optional.
+        library.call(|minor| unsafe {
+            (library.gss_accept_sec_context)(
+                minor,
+                &mut context.handle,
+                self.credential.owned.handle,
+                &token,
+                null_mut(),
+                &mut client.handle,
+                &mut mechanism,
+                &mut reply,
+                &mut flags,
+                null_mut(),
+                null_mut(),
+            )
+        })?;
+        // SAFETY: the pointer is null, or to an OID that the library keeps at least as long as the context.
+        let mechanism = unsafe { mechanism.as_ref() }.map(Oid::bytes);
+        let is_kerberos = [Oid::KERBEROS, Oid::KERBEROS_OF_WINDOWS]
+            .iter()
+            .any(|it| Some(it.bytes()) == mechanism);
+        if !is_kerberos || flags & ANONYMOUS != 0 {
+            return Err(Error::new(
+                Cause::NotKerberos,
+                "another mechanism, or an anonymous ticket",
+            ));
+        }
+        // SAFETY: the context is established. Those pointers that are null are optional.
+        library.call(|minor| unsafe {
+            (library.gss_inquire_context)(
+                minor,
+                context.handle,
+                null_mut(),
+                &mut service.handle,
+                null_mut(),
+                null_mut(),
+                null_mut(),
+                null_mut(),
+                null_mut(),
+            )
+        })?;
+        let (time, allowed_skew) = time_and_allowed_skew()?;
+        Ok(Accepted {
+            client: display(library, &client)?,
+            service: display(library, &service)?,
+            reply: reply.bytes().to_vec(),
+            context: Context(context),
+            tag: self.replay_cache.into_tag()?,
+            time,
+            allowed_skew,
+        })
+    }
+}
+
+impl Credential {
     /// The ticket of the user who runs this process, from `kinit`.
     ///
     /// # Errors
@@ -119,67 +217,6 @@ impl Credential {
         Ok(Self {
             owned,
             _cache: None,
-        })
-    }
-
-    /// Checks a client's token: plain Kerberos, or Kerberos in the first token of SPNEGO. It needs no KDC. A ticket that
-    /// the client forwards is dropped.
-    ///
-    /// # Errors
-    /// If the token is not valid, or was accepted before.
-    pub fn accept(&self, token: &[u8]) -> Result<Accepted, Error> {
-        let library = library()?;
-        let mut context = Owned::new(delete_context);
-        let mut client = Owned::new(library.gss_release_name);
-        let mut service = Owned::new(library.gss_release_name);
-        let (token, mut reply, mut mechanism, mut flags) =
-            (Input::new(token), Output::new(), null(), 0);
-        // SAFETY: the credential is live, and the other pointers are to live values. Those that are null are optional.
-        library.call(|minor| unsafe {
-            (library.gss_accept_sec_context)(
-                minor,
-                &mut context.handle,
-                self.owned.handle,
-                &token,
-                null_mut(),
-                &mut client.handle,
-                &mut mechanism,
-                &mut reply,
-                &mut flags,
-                null_mut(),
-                null_mut(),
-            )
-        })?;
-        // SAFETY: the pointer is null, or to an OID that the library keeps at least as long as the context.
-        let mechanism = unsafe { mechanism.as_ref() }.map(Oid::bytes);
-        let is_kerberos = [Oid::KERBEROS, Oid::KERBEROS_OF_WINDOWS]
-            .iter()
-            .any(|it| Some(it.bytes()) == mechanism);
-        if !is_kerberos || flags & ANONYMOUS != 0 {
-            return Err(Error::new(
-                Cause::NotKerberos,
-                "another mechanism, or an anonymous ticket",
-            ));
-        }
-        // SAFETY: the context is established. Those pointers that are null are optional.
-        library.call(|minor| unsafe {
-            (library.gss_inquire_context)(
-                minor,
-                context.handle,
-                null_mut(),
-                &mut service.handle,
-                null_mut(),
-                null_mut(),
-                null_mut(),
-                null_mut(),
-                null_mut(),
-            )
-        })?;
-        Ok(Accepted {
-            client: display(library, &client)?,
-            service: display(library, &service)?,
-            reply: reply.bytes().to_vec(),
-            context: Context(context),
         })
     }
 

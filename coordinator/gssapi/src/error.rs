@@ -13,7 +13,6 @@ pub enum Cause {
     UnknownPrincipal,
     ClockSkew,
     Expired,
-    Replay,
     NoTicket,
     NoKdc,
     NotKerberos,
@@ -22,7 +21,7 @@ pub enum Cause {
 
 /// Parts of MIT's messages; the first match counts. Its numbers are of no use here: it has one for all mistakes in a
 /// keytab, and replaces them inside SPNEGO. The messages are in English, because Libra never sets a locale.
-const PHRASES: [(&str, Cause); 22] = [
+const PHRASES: [(&str, Cause); 21] = [
     ("ticket is likely out of date", Cause::OldTicket),
     ("keytab is likely out of date", Cause::OldKeytab),
     ("found in keytab but", Cause::OldKeytab),
@@ -37,7 +36,6 @@ const PHRASES: [(&str, Cause); 22] = [
     ("Ticket not yet valid", Cause::ClockSkew),
     ("Ticket expired", Cause::Expired),
     ("credential has expired", Cause::Expired),
-    ("is a replay", Cause::Replay),
     ("No Kerberos credentials", Cause::NoTicket),
     ("Cannot contact any KDC", Cause::NoKdc),
     ("Cannot find KDC", Cause::NoKdc),
@@ -80,10 +78,6 @@ impl Cause {
                 "synchronize client, coordinator and KDC, for example with NTP",
             ),
             Self::Expired => ("the ticket has expired", "run kinit again"),
-            Self::Replay => (
-                "this Kerberos token was used before",
-                "send a new one with each request, or the cookie of the last answer",
-            ),
             Self::NoTicket => ("there is no Kerberos ticket", "run kinit"),
             Self::NoKdc => (
                 "no KDC answers",

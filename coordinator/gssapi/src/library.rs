@@ -170,6 +170,8 @@ functions! {
     gss_release_cred(*mut u32, *mut Handle) -> u32;
     gss_release_name(*mut u32, *mut Handle) -> u32;
     krb5_init_context(*mut Handle) -> i32;
+    krb5_check_clockskew(Handle, i32) -> i32;
+    krb5_timeofday(Handle, *mut i32) -> i32;
     krb5_cc_resolve(Handle, *const c_char, *mut Handle) -> i32;
     krb5_cc_destroy(Handle, Handle) -> i32;
     krb5_free_context(Handle);

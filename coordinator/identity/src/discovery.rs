@@ -1,7 +1,9 @@
-//! Asks an identity provider for its URLs (OpenID Connect Discovery).
+//! Asks an identity provider for its URLs (OpenID Connect Discovery), and for the ID token of a login.
 
 use std::time::Duration;
 
+use libra_config::Login;
+use reqwest::header::CONTENT_TYPE;
 use serde::Deserialize;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -20,6 +22,20 @@ pub struct Endpoints {
     pub authorization_endpoint: String,
     pub token_endpoint: String,
     pub jwks_uri: String,
+}
+
+#[derive(Deserialize)]
+struct TokenResponse {
+    id_token: String,
+}
+
+/// Why a login has got no ID token.
+#[derive(Debug)]
+pub enum RedeemError {
+    /// The provider does not accept the code or the client.
+    Refused(String),
+    /// The provider does not answer, or not with a token.
+    Unavailable(String),
 }
 
 /// Asks the identity provider `issuer` for its URLs, and caches them.
@@ -55,6 +71,51 @@ impl Discovery {
         response
     }
 
+    /// Exchanges the authorization code of a login for its ID token, which the caller must check.
+    ///
+    /// # Errors
+    /// When the provider refuses, or is unavailable.
+    pub async fn redeem(
+        &self,
+        login: &Login,
+        redirect_uri: &str,
+        code: &str,
+        verifier: &str,
+    ) -> Result<String, RedeemError> {
+        use RedeemError::{Refused, Unavailable};
+        let url = self.endpoints().await.map_err(Unavailable)?.token_endpoint;
+        let mut request = client(&url).map_err(Unavailable)?.post(&url);
+        let body = {
+            let mut form = form_urlencoded::Serializer::new(String::new());
+            form.append_pair("grant_type", "authorization_code")
+                .append_pair("code", code)
+                .append_pair("redirect_uri", redirect_uri)
+                .append_pair("code_verifier", verifier);
+            if login.client_secret.is_none() {
+                form.append_pair("client_id", &login.client_id);
+            }
+            form.finish()
+        };
+        if let Some(secret) = &login.client_secret {
+            // RFC 6749, 2.3.1: both values are form-encoded before they go into the header `Authorization`.
+            let [id, secret] = [&login.client_id, secret.reveal()]
+                .map(|text| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>());
+            request = request.basic_auth(id, Some(secret));
+        }
+        let request = request
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .body(body);
+        let failed = |error: reqwest::Error| Unavailable(error.to_string());
+        let response = request.send().await.map_err(failed)?;
+        let (status, text) = (response.status(), response.text().await.map_err(failed)?);
+        if status.is_client_error() {
+            return Err(Refused(format!("{url} answers {status}: {text:?}")));
+        }
+        let response: Result<TokenResponse, _> = serde_json::from_str(&text);
+        let response = response.map_err(|error| Unavailable(format!("{url}: {error}")))?;
+        Ok(response.id_token)
+    }
+
     async fn fetch(&self) -> Result<Endpoints, String> {
         let issuer = &self.issuer;
         let base = issuer.trim_end_matches('/');
@@ -70,7 +131,7 @@ impl Discovery {
 }
 
 /// Returns an HTTP client for a request to `url`, which belongs to the identity provider.
-pub fn client(url: &str) -> Result<reqwest::Client, String> {
+pub(crate) fn client(url: &str) -> Result<reqwest::Client, String> {
     let client = libra_api::http_client(url).timeout(REQUEST_TIMEOUT).build();
     client.map_err(|error| error.to_string())
 }

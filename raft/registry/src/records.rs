@@ -9,7 +9,7 @@ use libra_proto::registry::{
     GrantRecord, LineageProgress, LockOwner, NodeRecord, PastKey as PastKeyRecord, PolicyRecord,
     PoolRecord, RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord, ServerRecord,
     SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord, StatementRecord,
-    StatementState, TokenRecord, UserRecord,
+    StatementState, TokenRecord, UsedKerberosTokens, UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
@@ -53,6 +53,8 @@ pub(super) struct Records {
     pub(super) pools: BTreeMap<String, PoolRecord>,
     /// Tokens by id, including expired and revoked ones.
     pub(super) tokens: BTreeMap<String, TokenRecord>,
+    /// By principal.
+    pub(super) used_kerberos_tokens: BTreeMap<String, UsedKerberosTokens>,
     /// Granted and missing rights, by their texts.
     pub(super) grants: BTreeMap<String, GrantRecord>,
     /// By table and name.

@@ -32,6 +32,7 @@ impl Registry {
         let pools = records.pools.into_values().map(Entity::Pool);
         let servers = records.servers.into_values();
         let tokens = records.tokens.into_values().map(Entity::Token);
+        let kerberos_tokens = records.used_kerberos_tokens.into_values();
         let grants = records.grants.into_values().map(Entity::Grant);
         let users = records.users.into_values().map(Entity::User);
         let sessions = records.sessions.into_values();
@@ -48,6 +49,7 @@ impl Registry {
             .chain(nodes)
             .chain(pools)
             .chain(tokens)
+            .chain(kerberos_tokens.map(Entity::UsedKerberosTokens))
             .chain(grants)
             .chain(records.policies.into_values().map(Entity::Policy))
             .chain(records.ranger_copy.map(Entity::RangerCopy))
@@ -241,6 +243,10 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
         Entity::Node(node) => insert(&mut records.nodes, node.node_id, node, "node"),
         Entity::Pool(pool) => insert(&mut records.pools, pool.name.clone(), pool, "pool"),
         Entity::Token(token) => insert(&mut records.tokens, token.id.clone(), token, "token"),
+        Entity::UsedKerberosTokens(used) => {
+            let all = &mut records.used_kerberos_tokens;
+            insert(all, used.principal.clone(), used, "Kerberos tokens of")
+        }
         Entity::Grant(record) => {
             let grant = record.grant.clone().unwrap_or_default();
             insert(&mut records.grants, grant.text(), record, "grant")

@@ -2,7 +2,7 @@
 //!
 //! - `names`: which user a principal is. `cookie`: what HTTP clients send after their ticket. `keytab`: the node's keys.
 //!
-//! **Invariant:** a login needs no KDC. Calls of the library never run on a thread of the async runtime, and only a few
+//! **Invariant:** a login needs no KDC. Calls of the library that can block never run on a thread of the async runtime, and only a few
 //! run at once for clients that are not logged in.
 
 pub mod cookie;
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use libra_config::{Authentication, Config, Security};
 pub use libra_gssapi::{Accepted, Cause, Context, Error};
-use libra_gssapi::{Credential, Service};
+use libra_gssapi::{Credential, Service, ServiceKeys};
 use libra_proto::types::UserName;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -25,19 +25,17 @@ use tokio::task::spawn_blocking;
 use cookie::Signer;
 use keytab::Key;
 
-/// A check of a ticket takes about a millisecond, so more threads would only wait for the replay cache.
+/// A check of a ticket takes about a millisecond, so a few threads are enough.
 const MAX_CONCURRENT_LOGINS: usize = 4;
 /// Strangers can cause refusals. So each cause is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
-/// In the data directory.
-const REPLAY_CACHE: &str = "kerberos-replays";
 
 /// Checks tickets and cookies with the keytab of this node.
 pub struct Acceptor {
     security: Security,
     cluster: String,
     keytab: PathBuf,
-    replay_cache: PathBuf,
+    data_dir: PathBuf,
     /// The keys of the last keytab that could be read. Cookies go on while the file is being replaced.
     keys: Mutex<Arc<Vec<Key>>>,
     logins: Arc<Semaphore>,
@@ -59,12 +57,13 @@ impl Acceptor {
             security: config.security.clone(),
             cluster: config.cluster.name.clone(),
             keytab,
-            replay_cache: config.node.data_dir.join(REPLAY_CACHE),
+            data_dir: config.node.data_dir.clone(),
             keys: Mutex::default(),
             logins: Arc::new(Semaphore::new(MAX_CONCURRENT_LOGINS)),
             logged_at: Mutex::default(),
         };
-        acceptor.credential()?;
+        acceptor.reload()?;
+        ServiceKeys::check(&acceptor.keytab)?;
         Ok(Some(Arc::new(acceptor)))
     }
 
@@ -87,12 +86,12 @@ impl Acceptor {
         Ok(keys)
     }
 
-    fn credential(&self) -> Result<Credential, Error> {
+    fn service_keys(&self) -> Result<ServiceKeys, Error> {
         self.reload()?;
-        Credential::of_services(&self.keytab, &self.replay_cache)
+        ServiceKeys::open(&self.keytab, &self.data_dir)
     }
 
-    /// Checks a client's token with the keytab as it is now.
+    /// Checks a client's token with the keytab as it is now. The caller must refuse a replay.
     ///
     /// # Errors
     /// What the client may know. The log has the details.
@@ -101,7 +100,7 @@ impl Acceptor {
         let (acceptor, permit) = (self.clone(), self.logins.clone().acquire_owned().await);
         let accepted = spawn_blocking(move || {
             let _permit = permit;
-            acceptor.credential()?.accept(&token)
+            acceptor.service_keys()?.accept(&token)
         });
         let accepted = accepted
             .await
@@ -163,11 +162,11 @@ impl Acceptor {
                 break;
             }
         }
-        let (client, services) = (client?, self.credential()?);
+        let client = client?;
         for principal in principals.iter().filter(|it| it.contains('/')) {
             let request = client.request(Service::Principal(principal));
             request
-                .and_then(|it| services.accept(&it.token))
+                .and_then(|it| self.service_keys()?.accept(&it.token))
                 .map_err(|it| of(principal, it))?;
         }
         Ok(())

@@ -4,6 +4,7 @@
 //! ignores both in a request that a page has sent. The console checks the origin itself, and then gets a token.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -11,17 +12,19 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use libra_identity::kerberos::{Acceptor, Cause};
+use libra_proto::registry::UseKerberosToken;
 use libra_proto::types::UserName;
-use libra_service::{Claims, ErrorCode, ServiceError};
+use libra_service::{Caller, Claims, ErrorCode, ServiceError};
 use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
 pub use libra_config::Protection;
 pub use libra_identity::kerberos::{Accepted, Context};
 
-use super::Front;
 use super::headers::authorization;
 use super::pages::SEC_FETCH_SITE;
 use super::tls::Peer;
+use super::{Front, LEADER_WAIT};
 
 /// Clients of HiveServer2 keep only the cookie of this name.
 const COOKIE: &str = "hive.server2.auth";
@@ -30,6 +33,9 @@ const COOKIE: &str = "hive.server2.auth";
 const COOKIE_MARGIN_MS: u64 = 5_000;
 /// The largest token of Active Directory has 48,000 bytes.
 const MAX_TOKEN_CHARS: usize = 64 << 10;
+
+/// The default of `krb5.conf`, which another node may have even if this one allows less.
+const DEFAULT_CLOCK_SKEW: Duration = Duration::from_mins(5);
 
 /// The token in a header `Authorization`. `None` if it has another scheme. Hive JDBC puts a colon before the token.
 pub fn negotiate_token(authorization: &[u8]) -> Option<Result<Vec<u8>, Cause>> {
@@ -100,12 +106,33 @@ impl Front {
         self.kerberos.as_ref().ok_or_else(|| refused(message))
     }
 
-    /// Checks a client's Kerberos token.
+    /// Checks a client's Kerberos token, and that no node has accepted it before. That needs a leader, for which it waits
+    /// at most `leader_wait`.
     ///
     /// # Errors
-    /// When Kerberos is off, or the token is not valid. The message names the cure.
-    pub async fn accept_ticket(&self, token: Vec<u8>) -> Result<Accepted, ServiceError> {
-        self.acceptor()?.accept(token).await.map_err(refused)
+    /// When Kerberos is off, the token is not valid, its principal is no user, or there is no leader. The message names
+    /// the cure.
+    pub async fn accept_ticket(
+        &self,
+        token: Vec<u8>,
+        leader_wait: Duration,
+    ) -> Result<Accepted, ServiceError> {
+        let accepted = self.acceptor()?.accept(token).await.map_err(refused)?;
+        // A principal that is no user must not fill the registry.
+        let user = self.user_of_principal(&accepted.client)?;
+        let caller =
+            Caller::anonymous(Instant::now() + leader_wait).with_unchecked_name(Some(user));
+        // The client's clock may be ahead by the skew, another node's behind, and that node allows the skew again.
+        // It then may wait for a leader.
+        let keep = 3 * accepted.allowed_skew.max(DEFAULT_CLOCK_SKEW) + 2 * LEADER_WAIT;
+        let token = UseKerberosToken {
+            principal: accepted.client.clone(),
+            tag: accepted.tag.clone(),
+            accepted_at_ms: accepted.time.as_secs() * 1_000,
+            keep_ms: keep.as_secs() * 1_000,
+        };
+        self.auth.use_kerberos_token(&caller, token).await?;
+        Ok(accepted)
     }
 
     /// The user of a principal.
@@ -129,18 +156,26 @@ impl Front {
     pub async fn check_ticket(
         &self,
         headers: &HeaderMap,
+        leader_wait: Duration,
     ) -> Option<Result<Negotiated, ServiceError>> {
         let token = negotiate_token(authorization(headers)?)?;
-        Some(self.log_in_with(token).await)
+        Some(self.log_in_with(token, leader_wait).await)
     }
 
-    async fn log_in_with(&self, token: Result<Vec<u8>, Cause>) -> Result<Negotiated, ServiceError> {
+    async fn log_in_with(
+        &self,
+        token: Result<Vec<u8>, Cause>,
+        leader_wait: Duration,
+    ) -> Result<Negotiated, ServiceError> {
         let Accepted {
             client,
             service,
             reply,
             context,
-        } = self.accept_ticket(token.map_err(refused)?).await?;
+            ..
+        } = self
+            .accept_ticket(token.map_err(refused)?, leader_wait)
+            .await?;
         let end = spawn_blocking(|| context.into_ticket_end_ms()).await;
         let ticket_end_ms = end
             .map_err(ServiceError::internal)?
@@ -182,6 +217,7 @@ impl Front {
     pub async fn negotiate<F: Future<Output = Response>>(
         &self,
         mut request: Request,
+        leader_wait: Duration,
         next: impl FnOnce(Request) -> F,
     ) -> Response {
         let headers = request.headers();
@@ -193,7 +229,7 @@ impl Front {
             // The cookie counts first: PyHive sends its first token with each call, and that is a replay.
             login = match self.check_cookie(headers) {
                 Some(known) => Some(Ok(known)),
-                None => Box::pin(self.check_ticket(headers)).await,
+                None => Box::pin(self.check_ticket(headers, leader_wait)).await,
             };
             request.headers_mut().remove(header::AUTHORIZATION);
         }

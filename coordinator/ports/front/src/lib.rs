@@ -150,7 +150,9 @@ impl Front {
                 it.code == ErrorCode::NoLeader
                     || it.code == ErrorCode::NoIdentityProvider && waits_for_provider
             });
-            if !is_outage || Instant::now() >= until {
+            // The check of a ticket has waited already, and is not repeated.
+            let is_final = peer.kerberos.as_deref().is_some_and(Result::is_err);
+            if !is_outage || is_final || Instant::now() >= until {
                 return access;
             }
             sleep(RETRY_EVERY).await;

@@ -11,8 +11,9 @@ use http::request::Parts;
 use http::{Method, header};
 use libra_front::tls::Peer;
 use libra_front::{
-    Access, ForeignUsers, Front, authorization, check_header_size, check_query, login_name,
-    named_pool, named_user, proxied_user, statement_tags, wants_reuse, with_leader_wait,
+    Access, ForeignUsers, Front, LEADER_WAIT, authorization, check_header_size, check_query,
+    login_name, named_pool, named_user, proxied_user, statement_tags, wants_reuse,
+    with_leader_wait,
 };
 use libra_proto::types::{BatchId, JobId};
 use libra_service::{Caller, Created, Credentials, Limit, ServiceError, bearer_token};
@@ -74,7 +75,7 @@ pub(crate) async fn around(
     next: Next,
 ) -> Response {
     let next = |request| check_and_run(&front, services, request, next);
-    front.negotiate(request, next).await
+    front.negotiate(request, LEADER_WAIT, next).await
 }
 
 async fn check_and_run(

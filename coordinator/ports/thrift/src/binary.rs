@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::{Bytes, BytesMut};
-use libra_front::parse_user;
 use libra_front::tls::Connection;
+use libra_front::{LEADER_WAIT, parse_user};
 use libra_service::{Claims, ErrorCode, Held, Holder, Limit, ServiceError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -186,7 +186,8 @@ impl Transport {
     /// Checks the client's ticket, and agrees on a protection.
     async fn negotiate(&mut self) -> Result<Claims, End> {
         let (front, core) = (self.thrift.front.clone(), self.thrift.services.core.clone());
-        let accepted = front.accept_ticket(self.read_sasl().await?.into()).await?;
+        let token = self.read_sasl().await?.into();
+        let accepted = front.accept_ticket(token, LEADER_WAIT).await?;
         let user = front.user_of_principal(&accepted.client)?;
         if !accepted.reply.is_empty() {
             self.write(&[&[OK][..], &frame(&accepted.reply)].concat())

@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use http::header::CONTENT_TYPE;
 use libra_config::{Authentication, Login};
-use libra_identity::discovery::client;
+use libra_identity::discovery::RedeemError;
 use libra_identity::jwt::LEEWAY_SECONDS;
-use libra_proto::registry::{GroupSource, RevokeToken, command};
+use libra_proto::registry::{GroupSource, RevokeToken, UseKerberosToken, command};
 use libra_proto::types::UserName;
 use serde::Deserialize;
 
 use crate::auth::tokens::{LOGIN_NAME, hash, is_built_in_user};
 use crate::caller::forbidden;
+use crate::error::rejection;
 use crate::{AuthService, Caller, ErrorCode, Identity, NewToken, ServiceError};
 
 /// Maximum number of logins per user and day. Every login creates a token, which takes some memory on all nodes.
@@ -34,11 +34,6 @@ pub struct AuthorizationResponse {
     state: String,
     /// Issuer of this response (RFC 9207).
     iss: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct TokenResponse {
-    id_token: String,
 }
 
 /// Computes a value for a login, such as its `state`, from the attempt. Nobody can compute the value without the
@@ -119,7 +114,12 @@ impl AuthService {
                 "the answer of the provider belongs to another login",
             ));
         }
-        let token = self.redeem(attempt, redirect_uri, &response.code).await?;
+        let (discovery, verifier) = (&self.provider.discovery, derived(attempt, "verifier"));
+        let token = discovery.redeem(self.login(), redirect_uri, &response.code, &verifier);
+        let token = token.await.map_err(|error| match error {
+            RedeemError::Refused(why) => refused(&why),
+            RedeemError::Unavailable(why) => no_provider(why),
+        })?;
         let (client_id, nonce) = (&self.login().client_id, derived(attempt, "nonce"));
         let provider = &self.provider;
         let claims = provider.accept_login(&token, client_id, &nonce).await;
@@ -209,50 +209,28 @@ impl AuthService {
         Ok((token, record.expires_at_ms))
     }
 
-    /// Sends the authorization code of a login to the identity provider, and returns the ID token from the response.
-    async fn redeem(
+    /// Records a Kerberos token, so that no node accepts it again.
+    ///
+    /// # Errors
+    /// When the token was used before, the principal has logged in too often, the disk is full, or there is no leader.
+    pub async fn use_kerberos_token(
         &self,
-        attempt: &str,
-        redirect_uri: &str,
-        code: &str,
-    ) -> Result<String, ServiceError> {
-        let endpoints = self.provider.discovery.endpoints().await;
-        let url = endpoints.map_err(no_provider)?.token_endpoint;
-        let Login {
-            client_id,
-            client_secret,
-            ..
-        } = self.login();
-        let mut request = client(&url).map_err(no_provider)?.post(&url);
-        let body = {
-            let mut form = form_urlencoded::Serializer::new(String::new());
-            form.append_pair("grant_type", "authorization_code")
-                .append_pair("code", code)
-                .append_pair("redirect_uri", redirect_uri)
-                .append_pair("code_verifier", &derived(attempt, "verifier"));
-            if client_secret.is_none() {
-                form.append_pair("client_id", client_id);
-            }
-            form.finish()
-        };
-        if let Some(secret) = client_secret {
-            // RFC 6749, 2.3.1: both values are form-encoded before they go into the header `Authorization`.
-            let [id, secret] = [client_id, secret.reveal()]
-                .map(|text| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>());
-            request = request.basic_auth(id, Some(secret));
-        }
-        let request = request
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .body(body);
-        let failed = |error: reqwest::Error| no_provider(error.to_string());
-        let response = request.send().await.map_err(failed)?;
-        let (status, text) = (response.status(), response.text().await.map_err(failed)?);
-        if status.is_client_error() {
-            return Err(refused(&format!("{url} answers {status}: {text:?}")));
-        }
-        let response: Result<TokenResponse, _> = serde_json::from_str(&text);
-        let response = response.map_err(|error| no_provider(format!("{url}: {error}")))?;
-        Ok(response.id_token)
+        caller: &Caller,
+        token: UseKerberosToken,
+    ) -> Result<(), ServiceError> {
+        let checked = self.core.view(|it| it.check_kerberos_token(&token));
+        checked.map_err(|it| rejection::refused(&it))?;
+        let command = command::Kind::UseKerberosToken(token);
+        let recorded = self.core.propose(caller, command).await;
+        recorded.map(drop).map_err(|error| match error.code {
+            // The request that came with the token has had no effect.
+            ErrorCode::NoLeader => ServiceError::no_leader(false),
+            ErrorCode::DiskFull => ServiceError::new(
+                error.code,
+                "the disk is full: no Kerberos login is accepted",
+            ),
+            _ => error,
+        })
     }
 
     /// Checks that a user may log in. At some providers users choose their own names, so the names of Libra's

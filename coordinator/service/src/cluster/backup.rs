@@ -199,8 +199,8 @@ fn entity_of(entry: ReadHistoryResponse) -> Result<Entity, HistoryError> {
     }
 }
 
-/// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, servers and the
-/// stored answers to recent requests are left out, because they belong to this cluster only. The state of Spark
+/// Counts the record in `done`, and returns whether the record belongs in a backup. Nodes, servers, recent Kerberos
+/// logins and the answers to recent requests are left out, because they belong to this cluster only. The state of Spark
 /// sessions is left out, because it can contain secrets, and a restored session begins with a new Spark session.
 /// Uploaded files are left out, because their contents are not in the registry.
 fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
@@ -243,6 +243,7 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             | Entity::File(_)
             | Entity::Content(_)
             | Entity::LockOwner(_)
+            | Entity::UsedKerberosTokens(_)
             | Entity::FolderVersions(_),
         )
         | None => false,

@@ -107,6 +107,19 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
             let message = format!("pool `{subject}` runs in the server group `{groups}`");
             ServiceError::new(ErrorCode::OtherServerGroup, message).with("pool", subject)
         }
+        RejectionCode::TooManyKerberosTokens => {
+            let message = format!(
+                "`{subject}` has logged in {} times in a few minutes: send the cookie of the last answer, or keep the \
+                 connection open",
+                rejection.limit
+            );
+            ServiceError::new(ErrorCode::TooManyRequests, message)
+        }
+        RejectionCode::KerberosReplay => {
+            let message = "this Kerberos token was used before: send a new one with each request, or the cookie of the \
+                           last answer";
+            ServiceError::new(ErrorCode::Unauthenticated, message)
+        }
         RejectionCode::PolicyConflict => ServiceError::new(ErrorCode::PolicyConflict, subject),
         code => match same_name(code) {
             Some(code) => {

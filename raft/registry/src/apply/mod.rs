@@ -12,6 +12,7 @@ mod ends;
 mod files;
 mod fixed_servers;
 mod grants;
+mod kerberos;
 mod levels;
 mod limits;
 mod lineage;
@@ -226,6 +227,7 @@ impl Step<'_> {
             Kind::ChangeGroup(command) => self.change_members(command),
             Kind::DisableUser(command) => self.disable_user(command),
             Kind::NoteUses(command) => self.note_uses(command),
+            Kind::UseKerberosToken(command) => self.use_kerberos_token(command),
             Kind::PutServer(command) => self.put_server(command),
             Kind::EndServer(command) => self.end_server(command),
             Kind::RemoveServer(command) => self.remove_server(command),

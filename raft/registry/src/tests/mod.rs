@@ -12,6 +12,7 @@ mod exclusive_servers;
 mod fixed_servers;
 mod grants;
 mod handover;
+mod kerberos;
 mod levels;
 mod limits;
 mod lineage;

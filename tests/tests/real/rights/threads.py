@@ -269,6 +269,7 @@ def streams_of_a_reader():
     archive = {"cleanSource": "archive", "sourceArchiveDir": f"{FILES}/alice"}
     fails(lambda: source("bob", **archive).schema, f"files at file:{FILES}/alice")
 
+    start("bob", "open", shared()).format("noop").start().awaitTermination()
     query = start("bob", "follow", shared(), once=False).toTable("bob.followed")
     query.processAllAvailable()
     fails(start("bob", "follow", shared()).format("noop").start, "LIBRA_CHECKPOINT_IN_USE")
@@ -278,14 +279,11 @@ def streams_of_a_reader():
     SQL["alice"]("REVOKE SELECT ON alice.shared FROM bob")
     SQL["alice"]("INSERT INTO alice.shared VALUES (2)")
     fails(lambda: query.awaitTermination(120), "may not read spark_catalog.alice.shared")
-    # The REVOKE can end the stream before it has found Alice's new file. Otherwise the checkpoint has an open batch with
-    # that file, which must not be read in the name of Bob's table.
-    if (FILES / "bob/follow/offsets/1").exists():
-        resumed = start("bob", "follow", source("bob", recursiveFileLookup=True))
-        fails(lambda: resumed.toTable("bob.followed").awaitTermination(), DENIED, "alice.db/shared")
-    else:
-        assert (FILES / "bob/follow/offsets/0").exists()
-        print("not checked: the checkpoint has no open batch")
+    # Without its commit, the checkpoint has an open batch with Alice's file. It must not be read in the name of Bob's table.
+    for file in (FILES / "bob/open/commits").iterdir():
+        file.unlink()
+    resumed = start("bob", "open", source("bob", recursiveFileLookup=True))
+    fails(lambda: resumed.toTable("bob.followed").awaitTermination(), DENIED, "alice.db/shared")
     assert SQL["bob"]("SELECT id FROM bob.followed") == [(1,)]
 
 

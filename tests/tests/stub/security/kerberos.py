@@ -1,7 +1,8 @@
 """A client of SASL GSSAPI that can also do what real ones never do. It uses the ticket in KRB5CCNAME.
 
 kerberos.py token SERVICE       prints a new token, for the header `Negotiate`
-kerberos.py send PORT TOKEN     prints the node's answer to a token
+kerberos.py begin PORT TOKEN    sends a token that the node must accept
+kerberos.py send PORT TOKEN     prints why the node refuses a token
 kerberos.py cases PORT          as `alice`, on a node that offers `auth` and `auth-conf`
 kerberos.py open PORT AUTHZID   prints the answer to `OpenSession`
 kerberos.py hold PORT FILE      starts a statement, prints `open`, and goes on when the file exists
@@ -181,6 +182,8 @@ def hold(file):
 match sys.argv[1:]:
     case ["token", service]:
         print(base64.b64encode(Context(service).step()).decode())
+    case ["begin", _, token]:
+        Connection().exchange(base64.b64decode(token))
     case ["send", _, token]:
         print(fails(lambda: Connection().exchange(base64.b64decode(token))))
     case ["open", _, authzid]:

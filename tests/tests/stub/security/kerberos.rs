@@ -197,11 +197,18 @@ async fn a_ticket_counts_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()
 
     let header = alice.header(SERVICES[0])?;
     let request = format!("GET me {header}");
-    let statuses = try_join_all((0..16).map(|_| nobody.status(&request))).await?;
+    let nodes = [node, other, cluster.node(3)?].map(|it| Client::new(&it.api));
+    let copies = nodes.iter().cycle().take(18);
+    let statuses = try_join_all(copies.map(|it| it.status(&request))).await?;
     assert_eq!(statuses.iter().filter(|it| **it == 200).count(), 1);
-    nobody
-        .answers(&format!("GET me {header}"), 401, "was used before")
-        .await?;
+    for node in &nodes {
+        node.answers(&request, 401, "was used before").await?;
+    }
+    // A token from the Thrift port of one node, at the REST port of another.
+    let token = alice.script(&["token", SERVICES[1]])?;
+    alice.script(&["begin", &node.thrift().to_string(), &token])?;
+    let replayed = format!("GET me authorization:Negotiate:{token}");
+    nobody.answers(&replayed, 401, "was used before").await?;
     nobody
         .answers(&format!("{with_cookie} {header}"), 200, "alice")
         .await?;

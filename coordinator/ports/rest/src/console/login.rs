@@ -195,7 +195,8 @@ async fn log_in_with_ticket(
     parts: Parts,
 ) -> Result<Response, Problem> {
     let (next, origin) = (NextPage::of(&parts.uri)?, check_origin(&parts)?);
-    let Some(ticket) = api.front().check_ticket(&parts.headers).await else {
+    let leader_wait = api.services().core.options().leader_wait;
+    let Some(ticket) = api.front().check_ticket(&parts.headers, leader_wait).await else {
         let error = ServiceError::new(ErrorCode::Unauthenticated, "there is no ticket");
         let mut challenge = login_page(&api, &next, Some(&error));
         if api.front().accepts_tickets() {

@@ -148,7 +148,8 @@ pub(crate) async fn negotiate<F: Future<Output = Response>>(
             .any(|it| path.starts_with(it))
         && browser::cookie(request.headers(), browser::TOKEN, false).is_none();
     if is_for_programs {
-        Box::pin(api.front().negotiate(request, next)).await
+        let leader_wait = api.services().core.options().leader_wait;
+        Box::pin(api.front().negotiate(request, leader_wait, next)).await
     } else {
         next(request).await
     }
