@@ -238,13 +238,13 @@ class WritesOnHdfs(Writes):
                 before = libra
         return None
 
-    def replay(self, url, steps, cure, last_steps):
-        """Runs the steps in a new schema, then a cure of the superuser. Returns what it sees in the last steps."""
+    def without_obstacles(self, steps, last_steps):
+        """Runs the steps on plain Spark in a new schema, and removes the obstacles. Returns what it sees in the last steps."""
         with HdfsSchema(self.setup) as schema:
-            schema.open(url)
+            schema.open(self.setup.plain)
             for step in steps:
                 schema.run(step.code, schema.known_names)
-            cure(schema.superuser)
+            schema.superuser.remove_obstacles()
             return [schema.see(step) for step in last_steps]
 
     def known_on_hdfs(self, steps, index, plain, libra, before, ours):
@@ -265,7 +265,7 @@ class WritesOnHdfs(Writes):
                 return None
             # Libra has done better. Its files and rows must be those of plain Spark without the obstacles.
             reads = [it for it in steps[index + 1 :] if it.kind == "read"]
-            first, *wanted = self.replay(self.setup.plain, steps[:index], Superuser.remove_obstacles, [step, *reads])
+            first, *wanted = self.without_obstacles(steps[:index], [step, *reads])
             is_right = (first.outcome, first.files) == (libra.outcome, libra.files)
             return OTHER_REFUSALS if is_right and all(it.outcome == ours.see(read).outcome for it, read in zip(wanted, reads)) else None
         if has_failed(plain):
@@ -283,8 +283,9 @@ class WritesOnHdfs(Writes):
         if overwrites and refused == {"a foreign owner"} and any(sum(it.startswith(name) for it in before.files) == 1 for name in closed):
             return OTHER_REFUSALS
         if refused == {"a name quota"}:
-            [again] = self.replay(self.setup.first.url("alice"), steps[:index], Superuser.allow_more_names, [step])
-            return OTHER_REFUSALS if again == plain else None
+            # The write has changed nothing, so it can run again here. In a replay, earlier steps could meet the quota.
+            ours.superuser.allow_more_names()
+            return OTHER_REFUSALS if ours.see(step) == plain else None
         return None
 
 
