@@ -9,29 +9,31 @@
 # The settings that `libra admin settings list` shows apply to the whole cluster. A new cluster takes
 # them from this file. Later, `libra admin settings set` changes them on all nodes without a restart.
 # A cluster of one keeps using this file for every setting that no command has changed.
+#
+# This file is generated from the code. docs/configuration.md also has the allowed values.
 libra:
   node:
     # This node's id: a number from 1, unique in the cluster.
     id: 1
     # Folder for the Raft log, the registry and the results.
     data-dir: ./data
-    # A second process that reports a crash of this node to the others at once, and restarts it.
+    # Runs a watchdog process, which reports a crash of this node to the others at once and restarts the node.
     watchdog: true
     # Address of the REST API; port 0 selects a free port.
     http: 127.0.0.1:8080
-    # REST address that others use; default: `http`, or for 0.0.0.0 this node's host in `peers`.
+    # Advertised REST address; default: `http`, or for 0.0.0.0 this node's host in `peers`.
     # advertise-http:
     # Address of the gRPC API for administration and other nodes; port 0 selects a free port.
     grpc: 127.0.0.1:9090
-    # gRPC address that others use; default: `grpc`, or for 0.0.0.0 this node's entry in `peers`.
+    # Advertised gRPC address; default: `grpc`, or for 0.0.0.0 this node's entry in `peers`.
     # advertise-grpc:
-    # Address for operators (`libra admin`), apart from other nodes; default: `grpc`.
+    # Separate address of the admin API (`libra admin`); default: `grpc`.
     # admin:
     # Address for Spark Connect clients: PySpark, JDBC, ADBC, dbt; port 0 selects a free port.
     connect: 127.0.0.1:15003
     # Address for Arrow Flight SQL clients: BI tools, ADBC, polars; port 0 selects a free port.
     flight: 127.0.0.1:32010
-    # Flight SQL address that clients use; default: `flight`, or for 0.0.0.0 this node's host in `peers`.
+    # Advertised Flight SQL address; default: `flight`, or for 0.0.0.0 this node's host in `peers`.
     # advertise-flight:
     # Address for clients of Apache Livy: Airflow, dbt; port 0 selects a free port.
     livy: 127.0.0.1:8998
@@ -44,9 +46,9 @@ libra:
     peers: {}
     # How often the leader sends heartbeats.
     heartbeat-ms: 100
-    # A node that cannot renew its lease for this time loses its sessions to other nodes.
+    # Lease duration: if a node cannot renew its lease for this long, its sessions fail over to other nodes.
     lease-ms: 1200
-    # A node starts an election after a time without heartbeats between these two.
+    # Minimum and maximum election timeout: the time without heartbeats after which a node starts an election.
     election-ms: [300, 600]
   session:
     # SHARED: one Spark session for all; ISOLATED: one for each session id.
@@ -60,40 +62,40 @@ libra:
     slots: 10
     # Maximum number of queued statements in one pool; more are refused with 429.
     max-queued: 10000
-    # Default pools of users: {alice: reports}; `libra admin pools set` counts first.
+    # Default pool of each user, such as {alice: reports}; `libra admin pools set` takes precedence.
     default-pools: {}
   results:
-    # Maximum number of rows in a result; a longer result is cut there and has "truncated": true.
+    # Maximum number of rows in a result; a longer result is truncated and has "truncated": true.
     max-rows: 1000000
-    # Maximum size of a result in bytes; a larger result is cut after the last complete batch.
+    # Maximum size of a result in bytes; a larger result is truncated after the last complete Arrow batch.
     max-bytes: 1GiB
-    # Results up to this size are kept in the memory of all nodes (128MiB in all); 0B = all in files.
+    # Results up to this size are kept in the memory of all nodes (128MiB in total); 0B = only in files.
     inline-bytes: 1KiB
     # How long ended statements and their results are kept.
     retention-minutes: 1440
-    # How long the Idempotency-Key of a statement that writes is kept at least, once it has ended.
+    # Minimum time for which the Idempotency-Key of a write is kept after the write has ended.
     idempotency-minutes: 1440
     # Maximum number of ended statements to keep; fewer if their texts exceed 512MiB in total.
     retention-statements: 100000
-    # Number of nodes that store each result, at most all nodes.
+    # Replication factor of results: the number of nodes that store each result, at most all nodes.
     replicas: 2
-    # Whether equal queries share a result while nothing has changed.
+    # Enables the result cache: equal queries share a result until their tables change.
     reuse: true
-    # Promises that only this cluster changes tables, so that hits need no Spark.
+    # Declares that only this cluster writes the tables, so that the result cache can answer without Spark.
     sole-writer: false
   history:
-    # How many days ended statements can be found, without their results.
+    # Retention of the query history in days; the history has ended statements without their results.
     days: 30
-    # Maximum number of ended statements that can be found; each takes about 1KiB of disk.
+    # Maximum number of statements in the query history; each takes about 1KiB of disk.
     statements: 1000000
   batches:
-    # Runs batches on another Spark cluster than spark.launch.master, with the other settings of spark.launch.
+    # Spark master for batches; default: spark.launch.master; the other settings of spark.launch still apply.
     # master:
     # Maximum number of batches that run at once in the whole cluster; each has a driver of its own.
     max-running: 4
-    # Longest pause before a batch restarts; the pauses begin at one second, and double.
+    # Maximum backoff before a batch restarts; the backoff begins at one second and doubles.
     max-restart-pause-seconds: 300
-    # How much of the output of each attempt of a batch is kept; the rest is dropped.
+    # Maximum size of the log of one attempt of a batch; further output is dropped.
     log-bytes: 64MiB
     # Total size of all files that users have uploaded for batches; more are refused with 429.
     upload-bytes: 10GiB
@@ -106,15 +108,15 @@ libra:
     queued-bytes: 256MiB
     # Total size of a request's headers; more are refused with 431.
     header-bytes: 32KiB
-    # Maximum number of requests at once, long polls included; more are refused with 429.
+    # Maximum number of concurrent requests, long polls included; more are refused with 429.
     concurrent-requests: 2000
-    # Maximum number of event streams, downloads and clients' operations at once; more are refused with 429.
+    # Maximum number of open event streams, downloads and client operations; more are refused with 429.
     open-streams: 2000
-    # Maximum number of clients' connections, at most half of the files that the process may open.
+    # Maximum number of client connections, at most half of the process's limit of open files.
     connections: 8000
     # Memory for requests and for the plans that wait for a slot; more are refused with 429.
     request-bytes: 512MiB
-    # How much of each limit one user can hold; has no effect on requests without a user; 1 = everything.
+    # Per-user quota, as a fraction of each limit; requests without a user are exempt; 1 = no quota.
     user-share: 0.5
     # Maximum number of Spark Connect clients on shared servers, in the whole cluster.
     client-sessions: 1000
@@ -124,27 +126,28 @@ libra:
     statements-per-session: 20000
     # Maximum number of queued and running statements of one user; more are refused with 429.
     statements-per-user: 20000
-    # Longest time until a request is answered, long polls included; after it 504.
+    # Request timeout, long polls included; a slower request fails with 504.
     request-seconds: 58
-    # A client that reads nothing of its answer for this time is disconnected.
+    # A client that reads nothing of its response for this long is disconnected.
     stalled-reader-seconds: 300
   http:
     # Origins that browsers may call from, such as `["https://app.example"]`; empty = CORS is off.
     cors-origins: []
-    # More names of this node, for OAuth at /mcp, and on loopback addresses without logins: `[libra.example]`.
+    # More host names of this node, for OAuth at /mcp and for loopback nodes without authentication.
     hosts: []
-  # What agents may do through /mcp: read, write or off.
+  # Access of AI agents through the MCP endpoint /mcp: read, write or off.
   mcp: read
   security:
-    # Of token, jwt, ldap, kerberos, certificate; none = no login; default: `[token]`, loopback: none.
+    # Authentication methods: token, jwt, ldap, kerberos, certificate, or none; default: token, on loopback
+    # none.
     # authentication:
-    # Who may use a pool: `{reports: {groups: [g]}}`; `libra admin pools set` counts first.
+    # Access lists of pools, such as `{reports: {groups: [g]}}`; `libra admin pools set` takes precedence.
     pools: {}
-    # For whom an account may act, and from where: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
+    # Proxy users, with the users that each may impersonate: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
     proxies: {}
-    # true: /actuator/prometheus and /actuator/metrics need no credential.
+    # Allows /actuator/prometheus and /actuator/metrics without authentication.
     open-metrics: false
-    # How long an expired credential can still read and cancel the statements that it began.
+    # Grace period in which an expired credential can still read and cancel the statements that it submitted.
     expired-grace-minutes: 720
     jwt:
       # Issuer of JSON Web Tokens: their claim `iss`.
@@ -155,72 +158,73 @@ libra:
       # keys:
       # The claim with the user's name.
       user-claim: sub
-      # The claim with the user's groups: a list, or words; dots lead into claims: realm_access.roles.
+      # The claim with the user's groups, as a list or words; dots select a nested claim: realm_access.roles.
       groups-claim: groups
     ldap:
-      # The directory that checks passwords: ldaps://host or ldaps://host:port.
+      # URL of the LDAP server: ldaps://host or ldaps://host:port.
       # url:
       # CAs of the directory's certificate (PEM file); default: those of the system.
       # ca:
       # Allows ldap:// to another machine: passwords can then be read on the network.
       allow-unencrypted: false
-      # The account that searches for users and groups; unset = anonymous.
+      # DN of the account that searches for users and groups; unset = anonymous bind.
       # bind-dn:
-      # Password of that account, better as LIBRA_SECURITY_LDAP_BIND_PASSWORD.
+      # Password of `bind-dn`; prefer the variable LIBRA_SECURITY_LDAP_BIND_PASSWORD.
       # bind-password:
-      # Users are below this entry: ou=people,dc=example.
+      # Base DN of users, such as ou=people,dc=example.
       # user-base:
-      # Finds the entry of a user; {user} is the name in lower case.
+      # Search filter for a user's entry; {user} is the user name in lower case.
       user-filter: (uid={user})
-      # Groups are below this entry, and the `cn` in their DN is their name; unset = no groups.
+      # Base DN of groups; a group's name is the `cn` in its DN; unset = no groups.
       # group-base:
-      # Finds the groups of a user; {dn} is the user's entry.
+      # Search filter for a user's groups; {dn} is the user's DN.
       group-filter: (|(member={dn})(uniqueMember={dn})(memberUid={user}))
-      # one: groups are directly below group-base; subtree: at any depth, and equal names are one group.
+      # Search scope below `group-base`: one, or subtree, in which groups with equal names are one group.
       group-scope: one
     kerberos:
-      # The keys of the services that clients name, such as HTTP/HOST; changes need no restart.
+      # Keytab with the service principals, such as HTTP/HOST; a changed file needs no restart.
       # keytab:
       # The realms whose users may log in: with `[EXAMPLE.COM]`, alice@EXAMPLE.COM is alice.
       realms: []
-      # The users of other principals, which are refused otherwise: {hue/h1@EXAMPLE.COM: hue}.
+      # Maps other principals, which are otherwise refused, to users: {hue/h1@EXAMPLE.COM: hue}.
       names: {}
-      # Offered on Thrift's binary transport: auth, auth-int, auth-conf; Python's clients need `[auth]`.
+      # SASL quality of protection for binary Thrift: auth, auth-int, auth-conf; Python clients need `[auth]`.
       protection: [auth]
     login:
-      # Client of `jwt.issuer` that people log in with in a browser; unset = only by token or certificate.
+      # OpenID Connect client id at `jwt.issuer`, for single sign-on in a browser; unset = no single sign-on.
       # client-id:
-      # Secret of that client, better as LIBRA_SECURITY_LOGIN_CLIENT_SECRET; unset = it has none.
+      # Client secret; prefer the variable LIBRA_SECURITY_LOGIN_CLIENT_SECRET; unset = a public client.
       # client-secret:
-      # What the issuer is asked for beside `openid`, so that it sends the claims of `jwt`.
+      # Scopes to request in addition to `openid`, so that the issuer sends the user and groups claims.
       scopes: [profile, email]
-      # How long a login lasts; changes of the user's groups count from the next one on.
+      # Lifetime of a browser login; changes of the user's groups take effect at the next login.
       lifetime-minutes: 720
     roles:
       admin:
-        # Users who may do everything.
+        # Users with the role admin, which has all privileges.
         users: []
-        # Groups whose members may do everything.
+        # Groups whose members have the role admin.
         groups: []
       viewer:
-        # Users who see all statements but no results, and run nothing.
+        # Users with the role viewer, which sees all statements but no results, and cannot run statements.
         users: []
-        # Groups whose members see all statements but no results, and run nothing.
+        # Groups whose members have the role viewer.
         groups: []
-  # Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on.
+  # Authorization on tables: off, report (only records missing privileges) or on (enforces privileges).
   rights: "off"
-  # A token of an administrator, accepted until the cluster has made one itself.
+  # Initial admin token, accepted until the first admin token is created in the cluster.
   # bootstrap-token:
   ranger:
-    # Ranger Admin, such as `https://ranger:6182`; its policies then decide about tables; unset = no Ranger.
+    # URL of Ranger Admin, such as `https://ranger:6182`, to authorize tables by its policies; unset = no
+    # Ranger.
     # url:
     # Name of the Hive service in Ranger; needed with `url`.
     # service:
     # The account that downloads the policies; unset = no login.
     # user:
-    # Password of that account, better as LIBRA_RANGER_PASSWORD.
+    # Password of `user`; prefer the variable LIBRA_RANGER_PASSWORD.
     # password:
-    # Time between two questions to Ranger for changes.
+    # Interval at which Libra polls Ranger for changed policies.
     poll-seconds: 30
   tls:
     # Certificate of this node (PEM file); unset = no TLS.
@@ -231,30 +235,31 @@ libra:
     # client-ca:
     # CAs that certify only the nodes of this cluster (PEM file); needed with `peers`.
     # node-ca:
-    # Certificate of `node-ca` for `grpc` and other nodes (PEM file); default: `certificate`.
+    # Certificate for `grpc` and traffic between nodes, signed by `node-ca` (PEM file); default:
+    # `certificate`.
     # node-certificate:
     # Private key of `node-certificate` (PEM file).
     # node-key:
-    # How often these files are read; changes need no restart.
+    # Interval at which the TLS files are reloaded, so that rotation needs no restart.
     reload-seconds: 10
-    # true: connections without TLS work too, while a running cluster is changed to TLS.
+    # Also accepts connections without TLS, to migrate a running cluster to TLS.
     optional: false
   audit:
-    # File for one JSON line per statement, change and refusal; unset = no audit.
+    # Audit log file, with one JSON line per statement, change and refusal; unset = no audit log.
     # file:
-    # redacted: without values; full: without secrets only; none: no text of statements.
+    # SQL text in the audit log: redacted (without literals), full (only secrets are hidden) or none.
     sql: redacted
   lineage:
     # Receiver of OpenLineage events, such as `http://marquez:5000`; unset = no lineage.
     # url:
-    # Namespace of the jobs in these events.
+    # Namespace of the jobs in OpenLineage events.
     namespace: libra
-    # Bearer token for the receiver, better as LIBRA_LINEAGE_API_KEY.
+    # Bearer token for the receiver; prefer the variable LIBRA_LINEAGE_API_KEY.
     # api-key:
   log:
-    # text, or json with one object per line.
+    # Log format: text, or json with one object per line.
     format: text
-    # Filter directives: a level (error, warn, info, debug, trace), and module=level.
+    # Log level (error, warn, info, debug or trace), and overrides as module=level, separated by commas.
     level: info,ractor=warn,openraft=error,sled=warn
   telemetry:
     # Trace collector (OTLP over gRPC), such as `http://127.0.0.1:4317`; unset = no traces.
@@ -262,48 +267,49 @@ libra:
     # Share of traces that are kept, 0 to 1; a request's traceparent header overrides it.
     sampling-ratio: 1
 spark:
-  # Spark Connect servers, for the first start; later changes: `libra admin servers`.
+  # Spark Connect servers of a new cluster; change them later with `libra admin servers`.
   remote: ["sc://127.0.0.1:15002"]
-  # Program that switches off the host of a silent Spark server; exit code 0 is proof of death.
+  # Fencing program that powers off the host of an unresponsive Spark server; exit code 0 confirms that it is
+  # off.
   # fence-command:
   config:
-    # FAIR or FIFO between pools.
+    # Scheduling mode between pools: FAIR or FIFO.
     spark.scheduler.mode: FAIR
     # File with pools in Spark's format, such as fairscheduler.xml; a missing file is an error.
     # spark.scheduler.allocation.file:
-    # Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
+    # Other Spark settings: defaults for all Spark sessions, and for the server that `cargo dev` starts.
   catalog:
     # Hive metastore of all servers and batches that Libra starts, such as thrift://host:9083.
     # metastore:
-    # Folder or URL of its tables, such as s3://bucket/tables; unset = the default of each Spark.
+    # Warehouse folder or URL, such as s3://bucket/tables; unset = the default of each Spark server.
     # warehouse:
   launch:
-    # Runs batches, server groups and ISOLATED sessions: `local[*]`, spark://…, yarn, k8s://….
+    # Spark master on which Libra launches servers and batches: `local[*]`, spark://…, yarn, k8s://….
     # master:
-    # Where drivers run: `cluster`, or `client` on this machine; a local master knows only `client`.
+    # Deploy mode of drivers: `cluster`, or `client` on this machine; a local master always uses `client`.
     deploy-mode: cluster
     # Installation of Spark 4 on this machine that has bin/spark-submit.
     spark-home: /opt/spark
-    # Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
+    # Path or URL of libra-spark.jar for drivers; default: the jar of the release, or one that Libra builds.
     # jar:
-    # Settings of all servers and batches, such as {spark.executor.memory: 2g}.
+    # Spark settings of all launched servers and batches, such as {spark.executor.memory: 2g}.
     config: {}
-    # The most that one session may ask for, such as {spark.executor.instances: 8}.
+    # Maximum resources that one session may request, such as {spark.executor.instances: 8}.
     limits: {}
-    # Keys that no session sets. Other patterns than these three hold for batches too.
+    # Patterns of Spark keys that sessions may not set; all but the three defaults also apply to batches.
     refuse: ["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]
-    # How long an idle server goes on while no coordinator answers.
+    # How long an idle launched server keeps running while no coordinator is reachable.
     outlives-minutes: 5
     hadoop:
-      # Who Hadoop sees: one `service` account, or the `user` of each server and batch.
+      # Identity in Hadoop: one `service` account, or the `user` of each server and batch (impersonation).
       run-as: service
-      # Principal that gets the tokens of users, such as libra/_HOST@EXAMPLE.COM.
+      # Kerberos principal that obtains delegation tokens for users, such as libra/_HOST@EXAMPLE.COM.
       # principal:
-      # Keytab of that principal.
+      # Keytab of `principal`.
       # keytab:
-      # File systems besides the default one for which users get tokens, such as [hdfs://archive].
+      # File systems that need delegation tokens in addition to the default one, such as [hdfs://archive].
       file-systems: []
-      # How often a driver gets new tokens; at least three times in their maximum lifetime.
+      # Interval at which a driver gets new delegation tokens, at most a third of their maximum lifetime.
       renew-minutes: 60
-  # Where sessions run, such as {default: {sharing: per-user}, bi: {max: 4}}; see docs/server-groups.md.
+  # Server groups by name, such as {default: {sharing: per-user}, bi: {max: 4}}; see docs/server-groups.md.
   server-groups: {}

@@ -24,10 +24,7 @@ pub fn exit_on_panic<T>(
     // Nothing sees the task's data after a panic, because the process ends.
     AssertUnwindSafe(task).catch_unwind().map(move |ended| {
         ended.unwrap_or_else(|_| {
-            tracing::error!(
-                task = name,
-                "a background task has panicked; the process ends"
-            );
+            tracing::error!(task = name, "a background task panicked; exiting");
             std::process::exit(EXIT_PANIC)
         })
     })

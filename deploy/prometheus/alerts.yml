@@ -184,14 +184,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The stream {{ $labels.stream }} in the pool {{ $labels.pool }} makes no progress"
-          description: It is more than 10 minutes overdue. The overview of the console names its statement or batch.
+          description: It is more than 10 minutes overdue. The console names its statement or batch, under Statements, Streaming queries.
       - alert: LibraStreamLags
         expr: max by (job, pool, stream) (libra_stream_lag_seconds) > 900
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "The stream {{ $labels.stream }} in the pool {{ $labels.pool }} is more than 15 minutes behind its input"
-          description: It may need more cores. The overview of the console names its statement or batch.
+          description: It may need more cores. The console names its statement or batch, under Statements, Streaming queries.
       - alert: LibraStreamFailed
         expr: max by (job, pool, stream) (libra_stream_recent_failures) > 0
         labels: {severity: ticket}

@@ -385,7 +385,7 @@ tests:
           - exp_labels: {job: "libra", pool: "etl", stream: "orders", severity: "ticket"}
             exp_annotations:
               summary: 'The stream orders in the pool etl makes no progress'
-              description: 'It is more than 10 minutes overdue. The overview of the console names its statement or batch.'
+              description: 'It is more than 10 minutes overdue. The console names its statement or batch, under Statements, Streaming queries.'
   - name: LibraStreamLags
     interval: 15s
     input_series:
@@ -398,7 +398,7 @@ tests:
           - exp_labels: {job: "libra", pool: "etl", stream: "orders", severity: "ticket"}
             exp_annotations:
               summary: 'The stream orders in the pool etl is more than 15 minutes behind its input'
-              description: 'It may need more cores. The overview of the console names its statement or batch.'
+              description: 'It may need more cores. The console names its statement or batch, under Statements, Streaming queries.'
   - name: LibraStreamFailed
     interval: 15s
     input_series:

@@ -49,7 +49,7 @@ pub enum MalformedBackup {
         frame: u64,
     },
     /// The trailer at the end of the file does not match the records: some are missing, or the file was changed.
-    #[error("its end does not match what came before")]
+    #[error("its trailer does not match its records")]
     Trailer,
     /// The file is cut off.
     #[error("it is cut off after {bytes} bytes")]

@@ -351,7 +351,8 @@ impl RaftRpc for Service {
         let sender = Sender::of(&request);
         let request = request.into_inner();
         let inner = self.addressed(sender, request.envelope.as_ref())?;
-        let unknown = || Status::failed_precondition("no change that is known here");
+        let unknown =
+            || Status::failed_precondition("this node does not support the requested change");
         let change = request.change.ok_or_else(unknown)?;
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.into());
         let result = Some(Box::pin(inner.change_here(&change, deadline)).await);

@@ -8,6 +8,9 @@ ignored. A line `cargo dev` starts that program in the background, like a second
 The second `cargo dev` requires tokens: all earlier blocks run again, after the login commands that it prints. Nothing
 is compiled: a fake `cargo`, first in PATH, runs `libra dev` from BIN_DIR.
 
+The tutorial of policies starts its own cluster, and repeats nothing. The page of the examples runs only once, on the
+plain `cargo dev`. Each of its `text` blocks lists lines that the block before it must print.
+
 After the first steps, a newcomer tries what `cargo dev` offers: a notebook with views, and `kill -9` of Spark.
 """
 
@@ -15,6 +18,7 @@ import contextlib
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -24,10 +28,20 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FRONT_PAGE = "README.md"
 FIRST_STEPS = "deploy/docs/first-steps.md"
+EXAMPLES = "deploy/examples/README.md"
 # In the order in which they run. All continue the front page, and the later ones continue the first steps.
-PAGES = [FRONT_PAGE, FIRST_STEPS] + [
-    f"deploy/docs/{name}.md" for name in ("concepts", "cluster", "operation", "pipelines")
-]
+LATER = "concepts troubleshooting shortcuts cluster operation high-availability policies"
+PAGES = [FRONT_PAGE, FIRST_STEPS] + [f"deploy/docs/{name}.md" for name in LATER.split()]
+CLUSTER, HIGH_AVAILABILITY, POLICIES = (f"deploy/docs/{name}.md" for name in ("cluster", "high-availability", "policies"))
+# The last page on the plain `cargo dev`: while its cancelled batch ends, no query would get a shortcut.
+PAGES.insert(PAGES.index(CLUSTER), EXAMPLES)
+# What the text of a page promises about the output of its commands.
+PROMISED = {
+    "deploy/docs/troubleshooting.md": "pool-paused",
+    "deploy/docs/shortcuts.md": "succeeded coordinator None None",
+    HIGH_AVAILABILITY: "127.0.0.1:8083",
+    POLICIES: "***-**-6789",
+}
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
 READY_WITHIN = 300
@@ -35,17 +49,6 @@ READY_WITHIN = 300
 COMMAND_WITHIN = 300
 # `libra admin doctor` exits with 1 if it finds a problem, such as a slow disk of this machine.
 DOCTOR = """libra() { command libra "$@" || [[ "$1 $2 $?" == "admin doctor 1" ]]; }"""
-# A minimal Airflow for the DAG of pipelines.md: a task runs immediately and raises its exceptions.
-AIRFLOW = """
-class Instance:
-    dag_id, task_id, run_id, try_number = "nightly", "report", "manual__1", 1
-
-def dag(**_):
-    return lambda function: function
-
-def task(**_):
-    return lambda function: lambda: function(ti=Instance())
-"""
 # Its arguments are Libra's address and the command that kills Spark.
 NOTEBOOK = """
 import os, sys
@@ -105,6 +108,10 @@ class Dev:
         if "Spark is back" not in self.log.read_text(errors="replace"):
             sys.exit("`cargo dev` has not said that it has started Spark again")
 
+    def kill_node(self, node):
+        pid = re.search(rf"^kill -9 (\d+) +# node {node}$", self.log.read_text(errors="replace"), re.M)[1]
+        os.kill(int(pid), signal.SIGKILL)
+
     def stop(self):
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGINT)
@@ -136,17 +143,14 @@ def prepare(binaries, folder):
     built = folder / "target/quick"
     built.parent.mkdir()
     built.symlink_to(binaries)
-    for module, text in {"airflow/__init__.py": "", "airflow/sdk/__init__.py": AIRFLOW, "airflow/sdk/exceptions.py": "AirflowFailException = Exception"}.items():
-        path = folder / "modules" / module
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
+    shutil.copytree(ROOT / "deploy/examples", folder / "deploy/examples")
     shim = folder / "bin/cargo"
     shim.parent.mkdir()
     shim.write_text(f'#!/bin/sh\n[ "$1" = dev ] && shift && exec "{binaries}/libra" dev "$@"\nexit 1\n')
     shim.chmod(0o755)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("LIBRA_TEST")}
     environment["PATH"] = f"{shim.parent}:{environment['PATH']}"
-    environment["PYTHONPATH"] = str(folder / "modules")
+    environment.pop("PYTHONPATH", None)
     # These programs run for seconds: optimising their code, or compiling modules that nobody imports, only costs time.
     environment["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
     environment["PIP_COMPILE"] = "false"
@@ -154,17 +158,15 @@ def prepare(binaries, folder):
 
 
 def run(language, text, folder, environment, login=""):
-    """Runs one block after the lines `login`; variables that it exports hold for the next ones."""
+    """Runs one block after the lines `login`; its functions and exported variables hold for the next ones. Returns its output."""
     if language == "python":
         names = {"def run_sql": "libra_sql.py", "SparkSession": "notebook.py", "flightsql": "flight.py"}
-        named = [name for part, name in names.items() if part in text]
-        path = folder / (named or ["nightly.py"])[0]
-        path.write_text(text)
-        if named:
-            return
-        text = f"python3 {path.name}\n"
-    saved = folder / "environment"
-    script = f"set -eo pipefail\n{DOCTOR}\n{login}{text}\nenv -0 >'{saved}'\n"
+        (name,) = (name for part, name in names.items() if part in text)
+        (folder / name).write_text(text)
+        return ""
+    saved, functions = folder / "environment", folder / "functions"
+    functions.touch()
+    script = f"set -eo pipefail\n. '{functions}'\n{DOCTOR}\n{login}{text}\nenv -0 >'{saved}'\ndeclare -f >'{functions}'\n"
     began = time.monotonic()
     done = subprocess.run(
         ["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
@@ -176,6 +178,18 @@ def run(language, text, folder, environment, login=""):
         sys.exit(f"this command failed with exit code {done.returncode}")
     pairs = (entry.split("=", 1) for entry in saved.read_text().split("\0") if "=" in entry)
     environment.update(pairs)
+    return done.stdout
+
+
+def run_examples(folder, environment):
+    """Runs the page of the examples. Its variables do not reach other pages."""
+    environment, printed = dict(environment), []
+    for language, text in BLOCK.findall((ROOT / EXAMPLES).read_text(encoding="utf-8")):
+        if language == "bash":
+            printed = run(language, text, folder, environment).splitlines()
+        # dbt begins each line with the time.
+        elif missing := [line for line in text.splitlines() if not any(it.endswith(line) for it in printed)]:
+            sys.exit(f"this command has not printed {missing}")
 
 
 def select(names):
@@ -185,8 +199,9 @@ def select(names):
         page = name if name in PAGES else f"deploy/docs/{name}"
         if page not in PAGES:
             sys.exit(f"unknown page '{name}'; the pages are {', '.join(PAGES)}")
-        if page != FRONT_PAGE:
-            selected |= {FIRST_STEPS, page}
+        selected |= {page} if page in (FRONT_PAGE, EXAMPLES) else {FIRST_STEPS, page}
+        if page == HIGH_AVAILABILITY:
+            selected.add(CLUSTER)
     return [page for page in PAGES if page in selected]
 
 
@@ -208,6 +223,12 @@ def main():
         try:
             for page, blocks in pages.items():
                 print(f"--- {page}", flush=True)
+                if page == EXAMPLES:
+                    run_examples(folder, environment)
+                    continue
+                if page == HIGH_AVAILABILITY:
+                    dev.kill_node(3)
+                output = ""
                 for language, text in blocks:
                     if text.startswith("cargo dev"):
                         # The other line of that block is `tests/run`, which runs this check.
@@ -215,17 +236,24 @@ def main():
                         if dev:
                             dev.stop()
                             command += WITH_LOGIN
+                        if page == POLICIES:
+                            environment.pop("LIBRA_TOKEN", None)
+                            done.clear()
                         dev = Dev(command, folder, environment)
                         for earlier in done:
                             run(*earlier, folder, environment, dev.login())
                     else:
-                        run(language, text, folder, environment, dev.login())
+                        output += run(language, text, folder, environment, "" if page == POLICIES else dev.login())
                         done.append((language, text))
+                if PROMISED.get(page, "") not in output:
+                    sys.exit(f"the commands of {page} have not printed {PROMISED[page]}")
                 if page == FIRST_STEPS:
                     dev.kill_spark_in_a_notebook(folder, environment)
                 if page in (FRONT_PAGE, FIRST_STEPS):
                     check_addresses(folder)
         finally:
+            with contextlib.suppress(OSError):
+                os.kill(int((folder / "node-4.pid").read_text()), signal.SIGTERM)
             if dev:
                 dev.stop()
     print(f"every command works: {', '.join(pages)}")

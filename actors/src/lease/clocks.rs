@@ -51,7 +51,7 @@ pub enum Refusal {
     #[error("this node does not lead the cluster")]
     NotLeading,
     /// The registry does not contain the node, considers it down, or has another boot id for it.
-    #[error("this process of the node is not registered as up")]
+    #[error("this node's current process is not registered as up")]
     NotRegistered,
     /// The lease has expired, and the node is being declared down.
     #[error("the node's lease has expired")]

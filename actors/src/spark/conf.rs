@@ -72,7 +72,7 @@ impl SparkSession {
             Ok(response) => {
                 // For example, the plug-in says which settings it has ignored.
                 for warning in response.warnings {
-                    tracing::info!(warning, "Spark has a note on a setting of a session");
+                    tracing::info!(warning, "Spark returned a warning for a session setting");
                 }
                 return Ok(());
             }

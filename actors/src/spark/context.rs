@@ -23,7 +23,8 @@ use super::session_messages::{Open, Opened};
 /// happens in the code that reports Spark's errors.
 const UNREPORTED_ERROR: &str = "Application error processing RPC";
 
-const UNFIT_PLUGIN_CURE: &str = "install the jar of the plug-in that fits this Spark and this release of Libra, and restart Spark";
+const UNFIT_PLUGIN_CURE: &str =
+    "install the plug-in jar for this Spark version and this Libra release, and restart Spark";
 
 /// Why Libra cannot open sessions on a Spark server that answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,7 +83,7 @@ impl Client {
         );
         let problem = match error.unfit_plugin() {
             Some(problem) => problem,
-            None if has_thrown => "Libra's plug-in fails there; Spark's log has the error",
+            None if has_thrown => "Libra's plug-in fails on this server; Spark's log has the error",
             None if error.is_from_spark() => return Ok(None),
             None => return Err(error),
         };
@@ -100,8 +101,8 @@ impl Client {
             None
         } else if message.contains("received corrupt message") {
             Some(Unusable {
-                problem: "Libra connects with TLS, but the port has none".to_owned(),
-                cure: "Spark's own port has no TLS: write use_ssl=false into spark.remote, and restart the nodes",
+                problem: "Libra connects with TLS, but the port does not use TLS".to_owned(),
+                cure: "Spark's own port has no TLS: set use_ssl=false in spark.remote, and restart the nodes",
             })
         } else {
             let reason = message.get(message.find("invalid peer certificate")?..)?;

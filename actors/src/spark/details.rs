@@ -54,7 +54,7 @@ pub(super) fn from_status(status: &Status) -> Option<StatementError> {
     };
     if error.message.is_empty() {
         error.message = format!(
-            "Spark has thrown {} without a message. The log of its driver has the details",
+            "Spark threw {} without a message. See the driver log for details",
             error.error_class
         );
     }

@@ -423,8 +423,9 @@ impl Client {
             return Ok(());
         }
         let what = self.at_server("nobody checks rights");
-        let message =
-            format!("{what}: Spark has no plug-in of Libra, so the statement did not run");
+        let message = format!(
+            "{what}: Libra's plug-in is not installed in Spark, so the statement did not run"
+        );
         Err(Status::failed_precondition(message))
     }
 
@@ -484,7 +485,8 @@ impl Client {
             }
         }
         Err(Status::failed_precondition(
-            "Libra's plug-in in Spark does not take the present pools, so the statement did not run; see Spark's log",
+            "Libra's plug-in in Spark did not accept the current pool settings, so the statement did not run; see \
+             Spark's log",
         ))
     }
 }

@@ -311,7 +311,7 @@ fn rows(batch: ArrowBatch) -> Result<ResultPart, &'static str> {
     Ok(ResultPart::Chunk {
         rows,
         start_offset,
-        index: index.ok_or("with a piece of a batch that has no place in it")?,
+        index: index.ok_or("with a batch chunk whose index is not valid")?,
         last: batch.chunk_index == Some(chunks - 1),
         data,
     })

@@ -170,7 +170,7 @@ impl Runner {
                         RejectionCode::AlreadyEnded => Outcome::Ended,
                         code => {
                             tracing::warn!(job_id = %self.job(), ?code,
-                                "the registry refused the end of the statement");
+                                "the registry refused to record the statement's outcome");
                             Outcome::NotOurs
                         }
                     };

@@ -60,7 +60,7 @@ impl Runner {
                 Proposed::Applied(_) => {
                     if let Some(to) = new_owner(&proposed, session.epoch) {
                         tracing::warn!(job_id = %self.job(), session_id = %id, to, cause,
-                            "cannot store a result on this node: session moved to another node");
+                            "cannot store a result on this node; the session was moved to another node");
                         return Some(Outcome::NotOurs);
                     }
                     // The session was not moved, because no allowed node is up any more. The next attempt

@@ -132,7 +132,8 @@ impl Watcher {
             return answer;
         }
         let error = ErrorClass::OutcomeUnknown.error(format!(
-            "the Spark server at {} has ended, and the streaming query with it. The batches that it has committed stay",
+            "the Spark server at {} has stopped, which ended the streaming query. Batches that were already committed \
+             are kept",
             self.statement.server
         ));
         Ok(Some((StatementState::Failed, Some(error))))
@@ -380,7 +381,7 @@ fn with_lost_client(end: End, statement: &StatementRecord) -> End {
 fn end_of_unknown_operation(statement: &StatementRecord, now_ms: u64) -> Option<End> {
     // After this error the client may send the operation again.
     let never_ran = ErrorClass::ClientLost
-        .error("its client was lost before Spark had the operation: it never ran");
+        .error("the client disconnected before Spark received the operation: it never ran");
     let reattachable = statement.forwarded.as_ref()?.reattachable;
     end_of_forgotten_write(statement, now_ms)
         .or(reattachable.then_some((StatementState::Failed, Some(never_ran))))

@@ -221,7 +221,7 @@ async fn start(me: &Me, state: &mut State, id: &SessionId, view: &SessionView) {
             return fail(me, state, id, view.session.epoch, reason);
         }
         Err(reason) => {
-            tracing::warn!(session_id = %id, reason, "operations of an ended session stay in Spark");
+            tracing::warn!(session_id = %id, reason, "operations of a closed session were not released in Spark");
             return;
         }
     };

@@ -59,7 +59,7 @@ Examples:
   libra submit --class org.example.Job --pool etl --conf spark.executor.memory=4g job.jar
 
 Exit codes:
-  that of the program; 1 if nobody knows it, or a request failed; 2 for wrong arguments
+  that of the program; 1 if it is unknown, or a request failed; 2 for wrong arguments
 Ctrl-C cancels the batch.";
 
 /// The whole command line, for tests.
@@ -143,7 +143,7 @@ pub struct TopArguments {
 
 #[derive(Debug, Args)]
 pub struct UsageArguments {
-    /// Shows a line for each of these.
+    /// Groups the usage by this attribute.
     #[arg(long, value_enum, default_value = "user")]
     pub(super) by: UsageBy,
     /// The first day (UTC), such as 2026-12-01 or 30d [default: 13 months ago].

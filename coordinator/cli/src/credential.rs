@@ -14,7 +14,7 @@ pub(crate) struct TlsArguments {
     /// The CA of the coordinators (PEM file) [default: the CAs of this machine].
     #[arg(long, value_name = "FILE", env = "LIBRA_CA", global = true)]
     ca: Option<PathBuf>,
-    /// A certificate to show instead of a token (PEM file).
+    /// A client certificate to authenticate with instead of a token (PEM file).
     #[arg(
         long,
         value_name = "FILE",

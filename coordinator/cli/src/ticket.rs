@@ -25,7 +25,7 @@ pub(super) enum TicketError {
     NoResponse(#[from] reqwest::Error),
     #[error("the coordinator refuses the ticket: {0}")]
     Refused(String),
-    #[error("the server has not proved that it has the key of {0}")]
+    #[error("the server failed mutual authentication as {0}")]
     NoProof(String),
 }
 

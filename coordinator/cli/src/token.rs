@@ -54,7 +54,7 @@ pub(crate) enum TokenError {
     Unreadable(#[from] Unreadable),
     #[error("others can read {}: run chmod 600 on it", path.display())]
     ReadableByOthers { path: PathBuf },
-    #[error("no token: it has to be one line of visible ASCII characters")]
+    #[error("no token: a token must be one line of visible ASCII characters")]
     Malformed,
     #[error("cannot store the token in {}", path.display())]
     NotStored { path: PathBuf, source: io::Error },
@@ -142,7 +142,7 @@ pub(super) async fn login(arguments: LoginArguments) -> Result<(), Failure> {
     tell(&format!("logged in as {} ({roles})", me.user));
     if arguments.kerberos {
         tell(&format!(
-            "the token is in {}, and ends no later than your ticket",
+            "the token is in {}, and expires no later than your Kerberos ticket",
             path.display()
         ));
     }

@@ -13,7 +13,7 @@ pub struct Catalog {
     /// Hive metastore of all servers and batches that Libra starts, such as thrift://host:9083.
     #[key(one = some(metastore))]
     pub metastore: Option<String>,
-    /// Folder or URL of its tables, such as s3://bucket/tables; unset = the default of each Spark.
+    /// Warehouse folder or URL, such as s3://bucket/tables; unset = the default of each Spark server.
     #[key(one = some(text))]
     pub warehouse: Option<String>,
 }

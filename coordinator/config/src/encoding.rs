@@ -40,9 +40,9 @@ fn encoding_without_mark(bytes: &[u8]) -> Result<&'static Encoding, String> {
     };
     let known = Encoding::for_label_no_replacement(name.as_bytes());
     // The declaration was readable byte by byte, so the file is not UTF-16, even if the declaration says so.
-    known
-        .map(Encoding::output_encoding)
-        .ok_or_else(|| format!("has the unknown encoding `{name}`; allowed: such as UTF-8"))
+    known.map(Encoding::output_encoding).ok_or_else(|| {
+        format!("has the unknown encoding `{name}`; allowed: a known encoding, such as UTF-8")
+    })
 }
 
 /// Returns the encoding that an XML declaration names, such as `<?xml version="1.0" encoding="ISO-8859-1"?>`. `None`

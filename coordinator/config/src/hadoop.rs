@@ -19,19 +19,19 @@ pub(super) const SPARK_LOGIN_KEYS: [&str; 4] = [
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "spark.launch.hadoop")]
 pub struct Hadoop {
-    /// Who Hadoop sees: one `service` account, or the `user` of each server and batch.
+    /// Identity in Hadoop: one `service` account, or the `user` of each server and batch (impersonation).
     #[key(default = "service", one = |v| word(v, &RUN_AS))]
     pub run_as: RunAs,
-    /// Principal that gets the tokens of users, such as libra/_HOST@EXAMPLE.COM.
+    /// Kerberos principal that obtains delegation tokens for users, such as libra/_HOST@EXAMPLE.COM.
     #[key(one = some(text))]
     pub principal: Option<String>,
-    /// Keytab of that principal.
+    /// Keytab of `principal`.
     #[key(one = some(path))]
     pub keytab: Option<PathBuf>,
-    /// File systems besides the default one for which users get tokens, such as [hdfs://archive].
+    /// File systems that need delegation tokens in addition to the default one, such as [hdfs://archive].
     #[key(default = "[]", list = file_systems)]
     pub file_systems: Vec<String>,
-    /// How often a driver gets new tokens; at least three times in their maximum lifetime.
+    /// Interval at which a driver gets new delegation tokens, at most a third of their maximum lifetime.
     #[key(name = "renew-minutes", default = "60", one = |v| minutes(v, 1, 1_440))]
     pub renew: Duration,
 }

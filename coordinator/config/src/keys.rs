@@ -1,4 +1,4 @@
-//! The list of all configuration keys. The loader, `deploy/application.yml` and the error messages use it.
+//! The list of all configuration keys. The loader, the generated reference and the error messages use it.
 //!
 //! Most keys are declared at their fields, in `settings`. Those that do not match one field are declared here.
 
@@ -27,13 +27,13 @@ pub static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
     keys.push(Key::new(
         "libra.cluster.election-ms",
         Some("[300, 600]"),
-        "A node starts an election after a time without heartbeats between these two",
+        "Minimum and maximum election timeout: the time without heartbeats after which a node starts an election",
         Bind::List(Box::new(store_election_times)),
     ));
     keys.push(Key::new(
         "spark.server-groups",
         Some("{}"),
-        "Where sessions run, such as {default: {sharing: per-user}, bi: {max: 4}}; see docs/server-groups.md",
+        "Server groups by name, such as {default: {sharing: per-user}, bi: {max: 4}}; see docs/server-groups.md",
         Bind::map(|c: &mut Config, path, value| server_groups::bind(&mut c.spark, path, value)),
     ));
     keys
@@ -66,22 +66,22 @@ fn role_keys() -> [Key; 4] {
     [
         key(
             "libra.security.roles.admin.users",
-            "Users who may do everything",
+            "Users with the role admin, which has all privileges",
             |c| &mut c.security.admins.users,
         ),
         key(
             "libra.security.roles.admin.groups",
-            "Groups whose members may do everything",
+            "Groups whose members have the role admin",
             |c| &mut c.security.admins.groups,
         ),
         key(
             "libra.security.roles.viewer.users",
-            "Users who see all statements but no results, and run nothing",
+            "Users with the role viewer, which sees all statements but no results, and cannot run statements",
             |c| &mut c.security.viewers.users,
         ),
         key(
             "libra.security.roles.viewer.groups",
-            "Groups whose members see all statements but no results, and run nothing",
+            "Groups whose members have the role viewer",
             |c| &mut c.security.viewers.groups,
         ),
     ]

@@ -14,30 +14,30 @@ use super::parse::{Allowed, TEN_YEARS, minutes, names, path, some, text, word};
 #[derive(Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "spark.launch")]
 pub struct Launch {
-    /// Runs batches, server groups and ISOLATED sessions: `local[*]`, spark://…, yarn, k8s://….
+    /// Spark master on which Libra launches servers and batches: `local[*]`, spark://…, yarn, k8s://….
     #[key(one = some(master))]
     pub master: Option<String>,
-    /// Where drivers run: `cluster`, or `client` on this machine; a local master knows only `client`.
+    /// Deploy mode of drivers: `cluster`, or `client` on this machine; a local master always uses `client`.
     #[key(default = "cluster", one = |v| word(v, &DEPLOY_MODES))]
     pub deploy_mode: DeployMode,
     /// Installation of Spark 4 on this machine that has bin/spark-submit.
     #[key(default = "/opt/spark", one = path)]
     pub spark_home: PathBuf,
-    /// Path or URL of libra-spark.jar for drivers; unset: that of the release, or Libra builds it.
+    /// Path or URL of libra-spark.jar for drivers; default: the jar of the release, or one that Libra builds.
     #[key(one = some(text))]
     pub jar: Option<String>,
-    /// Settings of all servers and batches, such as {spark.executor.memory: 2g}.
+    /// Spark settings of all launched servers and batches, such as {spark.executor.memory: 2g}.
     #[key(name = "config", default = "{}", map = insert_setting)]
     pub conf: BTreeMap<String, String>,
-    /// The most that one session may ask for, such as {spark.executor.instances: 8}.
+    /// Maximum resources that one session may request, such as {spark.executor.instances: 8}.
     #[key(default = "{}", map = insert_limit)]
     pub limits: BTreeMap<String, String>,
-    /// Keys that no session sets. Other patterns than these three hold for batches too.
+    /// Patterns of Spark keys that sessions may not set; all but the three defaults also apply to batches.
     ///
     /// `*` matches any text.
     #[key(default = r#"["spark.*.extra*", "spark.yarn.*", "spark.kubernetes.*"]"#, list = names)]
     pub refuse: Vec<String>,
-    /// How long an idle server goes on while no coordinator answers.
+    /// How long an idle launched server keeps running while no coordinator is reachable.
     #[key(name = "outlives-minutes", default = "5", one = |v| minutes(v, 0, TEN_YEARS))]
     pub outlives: Duration,
     #[key(section)]

@@ -104,7 +104,7 @@ impl Placeholders {
             rest = &inside[end + 1..];
             if resolved.len() > MAX_BYTES {
                 return Err(format!(
-                    "is longer than {MAX_BYTES} bytes with its placeholders"
+                    "is longer than {MAX_BYTES} bytes after its placeholders are resolved"
                 ));
             }
         }
@@ -121,7 +121,7 @@ impl Placeholders {
     ) -> Result<String, String> {
         replacement.replaced += 1;
         if depth >= MAX_DEPTH || replacement.replaced > MAX_REPLACED {
-            return Err("has placeholders that lead to each other without an end".to_owned());
+            return Err("has placeholders that are circular or nested too deeply".to_owned());
         }
         let (name, default) = split(inside);
         let name = self.text(&name, replacement, depth + 1)?;
@@ -129,7 +129,7 @@ impl Placeholders {
             let value = self.text(value, replacement, depth + 1);
             // The original error is not shown, because it may contain a part of a secret.
             return value.map_err(|_| {
-                format!("the value of `{name}` has a placeholder that stands for nothing; write \\${{ for the text ${{")
+                format!("the value of `{name}` has a placeholder that cannot be resolved; write \\${{ for the text ${{")
             });
         }
         match default {

@@ -48,7 +48,7 @@ pub static PORTS: &[PortRow] = &[
         doc: "Address of the REST API; port 0 selects a free port",
         advertise: Some((
             "libra.node.advertise-http",
-            "REST address that others use; default: `http`, or for 0.0.0.0 this node's host in `peers`",
+            "Advertised REST address; default: `http`, or for 0.0.0.0 this node's host in `peers`",
         )),
         is_for_nodes: false,
         is_optional: false,
@@ -60,7 +60,7 @@ pub static PORTS: &[PortRow] = &[
         doc: "Address of the gRPC API for administration and other nodes; port 0 selects a free port",
         advertise: Some((
             "libra.node.advertise-grpc",
-            "gRPC address that others use; default: `grpc`, or for 0.0.0.0 this node's entry in `peers`",
+            "Advertised gRPC address; default: `grpc`, or for 0.0.0.0 this node's entry in `peers`",
         )),
         is_for_nodes: true,
         is_optional: false,
@@ -69,7 +69,7 @@ pub static PORTS: &[PortRow] = &[
         port: Port::Admin,
         key: "libra.node.admin",
         default: None,
-        doc: "Address for operators (`libra admin`), apart from other nodes; default: `grpc`",
+        doc: "Separate address of the admin API (`libra admin`); default: `grpc`",
         advertise: None,
         is_for_nodes: false,
         is_optional: false,
@@ -90,7 +90,7 @@ pub static PORTS: &[PortRow] = &[
         doc: "Address for Arrow Flight SQL clients: BI tools, ADBC, polars; port 0 selects a free port",
         advertise: Some((
             "libra.node.advertise-flight",
-            "Flight SQL address that clients use; default: `flight`, or for 0.0.0.0 this node's host in `peers`",
+            "Advertised Flight SQL address; default: `flight`, or for 0.0.0.0 this node's host in `peers`",
         )),
         is_for_nodes: false,
         is_optional: true,

@@ -197,7 +197,8 @@ fn check_run_as_user(settings: &ServerGroupSettings) -> Result<(), InvalidSettin
     let levels =
         "server-per-user or server-per-session, because spark.launch.hadoop.run-as is user";
     require(sharing.is_exclusive(), "sharing", &sharing.label(), levels)?;
-    let zero = "0, because with spark.launch.hadoop.run-as: user no server starts without its user";
+    let zero =
+        "0, because with spark.launch.hadoop.run-as: user a server starts only for a specific user";
     require(settings.min == 0, "min", &settings.min, zero)?;
     require(settings.spare == 0, "spare", &settings.spare, zero)
 }
@@ -221,9 +222,10 @@ fn check_launcher(config: &Config, settings: &ServerGroupSettings) -> Result<(),
         &format!("up to {MAX_CONF_BYTES} bytes"),
     )?;
     let manager = config.spark.launch.manager();
-    let master = "the cluster on which the servers start, in the file of each node";
+    let master = "the cluster on which the servers start, set in each node's configuration file";
     require(manager.is_some(), "spark.launch.master", &"", master)?;
-    let address = "the address under which Spark's machines reach this node, in its file";
+    let address =
+        "the address at which Spark's machines reach this node, set in its configuration file";
     require(
         config.can_be_reached_by_drivers(),
         "libra.node.advertise-http",

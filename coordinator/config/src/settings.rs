@@ -46,7 +46,7 @@ pub struct Config {
     pub limits: Limits,
     #[key(section)]
     pub http: Http,
-    /// What agents may do through /mcp: read, write or off.
+    /// Access of AI agents through the MCP endpoint /mcp: read, write or off.
     #[key(default = "read", one = |v| word(v, &MCP_MODES))]
     pub mcp: McpMode,
     #[key(section)]

@@ -110,7 +110,7 @@ fn addresses(config: &Config) -> Option<Contradiction> {
         (address.port() == 0 || address.is_any_host()).then_some(())?;
         contradiction(
             &[key],
-            format!("nobody can connect to `{address}`; allowed: a host and a port from 1"),
+            format!("clients cannot connect to `{address}`; allowed: a host and a port from 1"),
         )
     })
 }
@@ -120,7 +120,7 @@ fn launch(config: &Config) -> Option<Contradiction> {
     (default.is_exclusive() && !config.can_be_reached_by_drivers()).then_some(())?;
     contradiction(
         &["spark.launch.master", "libra.node.advertise-http"],
-        "drivers must be able to reach this node; allowed: with the address that other machines use for it",
+        "drivers must be able to reach this node; allowed: an address that other machines can connect to",
     )
 }
 
@@ -151,7 +151,7 @@ fn hadoop(config: &Config) -> Option<Contradiction> {
     } else if !config.users_log_in() {
         contradiction(
             &[RUN_AS, "libra.security.authentication"],
-            "without logins anybody could act as any user of Hadoop; allowed: `user` with a method of authentication",
+            "without logins anybody could act as any Hadoop user; allowed: `user` with an authentication method",
         )
     } else if let Some(key) = SPARK_LOGIN_KEYS.into_iter().find(is_set) {
         contradiction(
@@ -179,7 +179,7 @@ fn groups(config: &Config) -> Option<Contradiction> {
             InvalidSetting {
                 key: "source",
                 value: settings.source().to_owned(),
-                allowed: "addresses, because the group has some".to_owned(),
+                allowed: "addresses, because the group lists server addresses".to_owned(),
             }
         } else {
             server_groups::check(config, settings).err()?
@@ -317,7 +317,7 @@ fn jwt(config: &Config) -> Option<Contradiction> {
     (needed && is_missing).then_some(())?;
     contradiction(
         &["libra.security.authentication", "libra.security.jwt"],
-        "`jwt` needs more; allowed: with `issuer` and `audience` below libra.security.jwt",
+        "`jwt` is not fully configured; allowed: with `issuer` and `audience` below libra.security.jwt",
     )
 }
 
@@ -329,9 +329,10 @@ fn kerberos(config: &Config) -> Option<Contradiction> {
         (kerberos.keytab.is_some() || has_users).then_some(())?;
         "Kerberos is configured, but off; allowed: with `kerberos` in libra.security.authentication"
     } else if kerberos.keytab.is_none() || !has_users {
-        "`kerberos` needs more; allowed: with `keytab`, and `realms` or `names`, below libra.security.kerberos"
+        "`kerberos` is not fully configured; allowed: with `keytab`, and `realms` or `names`, below \
+         libra.security.kerberos"
     } else if !security.accepts(Authentication::Token) {
-        "the console and `libra login` make a token; allowed: `kerberos` together with `token`"
+        "the console and `libra login` issue a token; allowed: `kerberos` together with `token`"
     } else {
         return None;
     };
@@ -345,13 +346,13 @@ fn ldap(config: &Config) -> Option<Contradiction> {
     if ldap.url.is_empty() || ldap.user_base.is_empty() {
         return contradiction(
             &["libra.security.authentication", "libra.security.ldap"],
-            "`ldap` needs more; allowed: with `url` and `user-base` below libra.security.ldap",
+            "`ldap` is not fully configured; allowed: with `url` and `user-base` below libra.security.ldap",
         );
     }
     if !methods.contains(&Authentication::Token) {
         return contradiction(
             &["libra.security.authentication"],
-            "a login in the console makes a token; allowed: `ldap` together with `token`",
+            "a login in the console issues a token; allowed: `ldap` together with `token`",
         );
     }
     if ldap.bind_dn.is_empty() != ldap.bind_password.is_none() {
@@ -414,7 +415,7 @@ fn proxies(config: &Config) -> Option<Contradiction> {
         let problem = if let Err(error) = account.parse::<UserName>() {
             format!("`{account}` is no user's name; allowed: {}", error.allowed)
         } else if proxy.members.users.is_empty() && proxy.members.groups.is_empty() {
-            format!("`{account}` may act for nobody; allowed: with `users` or `groups`")
+            format!("`{account}` has no users to impersonate; allowed: with `users` or `groups`")
         } else {
             return None;
         };
@@ -433,7 +434,7 @@ fn login(config: &Config) -> Option<Contradiction> {
             "libra.security.login.client-id",
             "libra.security.jwt.issuer",
         ],
-        "a login needs an issuer, and makes a token; allowed: with `jwt.issuer`, and `token` in \
+        "a login needs an issuer, and issues a token; allowed: with `jwt.issuer`, and `token` in \
          libra.security.authentication",
     )
 }
@@ -493,13 +494,13 @@ fn tls(config: &Config) -> Option<Contradiction> {
     if by_certificate != tls.client_ca.is_some() {
         return contradiction(
             &["libra.security.authentication", "libra.tls.client-ca"],
-            "users' certificates need both: `certificate` in the first, a file in the second",
+            "client certificates need both keys: `certificate` in the first, and a CA file in the second",
         );
     }
     if has_tls && tls.node_ca.is_none() && !config.cluster.peers.is_empty() {
         return contradiction(
             &["libra.tls.node-ca", "libra.cluster.peers"],
-            "nodes do not know each other; allowed: the CAs of all nodes' certificates",
+            "nodes cannot authenticate each other; allowed: the CAs of all nodes' certificates",
         );
     }
     None

@@ -186,7 +186,7 @@ fn commands(
         ),
         Backend::Cluster(cluster) if options.elastic => writeln!(
             text,
-            "Spark servers come and go with the load: {url}/servers, Spark's cluster: {}",
+            "Spark servers autoscale with the load: {url}/servers, Spark's cluster: {}",
             cluster.ui()
         ),
         Backend::Cluster(cluster) => writeln!(

@@ -70,7 +70,7 @@ pub(crate) fn prepare(
         for (key, value) in settings.catalog.iter().chain(&settings.conf) {
             ensure!(
                 key != WAREHOUSE_KEY || value.trim_end_matches('/') == warehouse,
-                "--warehouse {warehouse}: the configuration has the warehouse {value}; allowed is only the same"
+                "--warehouse {warehouse}: the configuration has the warehouse {value}; the two must be the same"
             );
         }
         defaults.push_str(&format!("{WAREHOUSE_KEY} {warehouse}\n"));
@@ -152,7 +152,7 @@ fn check_data_folder(data: &Path, wanted: &str) -> Result<bool> {
     };
     ensure!(
         made_with == wanted,
-        "the data folder {} was made with {}, but this start has {}. Use the same options, or select another folder \
+        "the data folder {} was made with {}, but this start uses {}. Use the same options, or select another folder \
          with --data-dir",
         data.display(),
         text(&made_with),

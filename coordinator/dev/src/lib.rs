@@ -145,7 +145,7 @@ fn run(options: &Options, stop: &Stop) -> Result<()> {
 fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Result<()> {
     let plugin = pyspark.as_ref().and_then(spark::build_plugin);
     stop.check()?;
-    let libra = std::env::current_exe().context("cannot find out where this program is")?;
+    let libra = std::env::current_exe().context("cannot determine the path of this program")?;
     let mut settings = Settings::read(&libra, options)?;
     ensure!(
         !(options.elastic && settings.is_isolated),
@@ -232,7 +232,7 @@ fn lock(data: &Path, stop: &Stop) -> Result<File> {
             data.display()
         );
         if !is_reported {
-            say("waiting for the end of what the last start has left");
+            say("waiting for the processes of the previous run to exit");
             is_reported = true;
         }
         std::thread::park_timeout(POLL_INTERVAL);

@@ -144,13 +144,13 @@ impl Nodes {
                 left -= 1;
                 let status = describe(status);
                 if needed {
-                    bail!("node {} has ended at its start ({status})", node.id);
+                    bail!("node {} exited during startup ({status})", node.id);
                 }
                 if left == 0 {
                     bail!("the last coordinator has ended ({status})");
                 }
                 say(&format!(
-                    "node {} has ended ({status}); {left} of {count} are still running",
+                    "node {} has exited ({status}); {left} of {count} are still running",
                     node.id
                 ));
             }

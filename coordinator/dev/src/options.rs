@@ -164,7 +164,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
     }
     ensure!(
         !options.isolated || options.spark_remote.is_none(),
-        "--isolated starts a Spark server for each session: --spark-remote has no use"
+        "--isolated starts a Spark server for each session: leave out --spark-remote"
     );
     ensure!(
         !options.has_lake() || options.spark_remote.is_none(),
@@ -335,7 +335,7 @@ pub(crate) mod tests {
             (&["--colour"], "invalid option '--colour'"),
             (
                 &["--isolated", "--spark-remote", "sc://x"],
-                "--isolated starts a Spark server for each session: --spark-remote has no use",
+                "--isolated starts a Spark server for each session: leave out --spark-remote",
             ),
         ] {
             let error = parsed(arguments).unwrap_err().to_string();

@@ -109,7 +109,7 @@ impl Server {
             };
             let (status, seconds) = (describe(status), self.pause.as_secs());
             say(&format!(
-                "{name} has ended ({status}), and starts again in {seconds} s; {log}"
+                "{name} has exited ({status}), and restarts in {seconds} s; {log}"
             ));
             self.state = State::Waiting(Instant::now() + self.pause);
             self.pause = MAX_PAUSE.min(self.pause * 2);

@@ -39,8 +39,8 @@ pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
         Ok(jar) => Some(jar),
         Err(error) => {
             say(&format!(
-                "Spark runs without Libra's plug-in, so two people who write one table at the same time can lose rows \
-                 (coordinator/spark-plugin/README.md). To build it needs a JDK of version 17 or later: {error}"
+                "Spark runs without Libra's plug-in, so concurrent writes to one table can lose rows \
+                 (coordinator/spark-plugin/README.md). Building the plug-in needs JDK 17 or later: {error}"
             ));
             None
         }

@@ -55,7 +55,7 @@ impl Cause {
             ),
             Self::UnreadableKeytab => (
                 "the coordinator cannot read its keytab",
-                "let libra.security.kerberos.keytab name a keytab that the node's user may read",
+                "set libra.security.kerberos.keytab to a keytab that the node's user may read",
             ),
             Self::ServiceNotInKeytab => (
                 "the coordinator's keytab has no key of the principal that the ticket is for",
@@ -63,7 +63,7 @@ impl Cause {
             ),
             Self::OldKeytab => (
                 "the coordinator's keytab has an old key version",
-                "export the present keys to the keytab of each node. That needs no restart",
+                "export the current keys to the keytab of each node. No restart is needed",
             ),
             Self::OldTicket => (
                 "the ticket is for an old key version, which the coordinator's keytab no longer has",

@@ -83,7 +83,9 @@ impl Provider {
         let is_meant = |name, value| claims.get(name).and_then(Value::as_str) == Some(value);
         let is_for_us = !claims.contains_key("azp") || is_meant("azp", client_id);
         if !is_for_us || !is_meant("nonce", nonce) {
-            tracing::warn!("an ID token is of another login: see its claims `azp` and `nonce`");
+            tracing::warn!(
+                "an ID token belongs to another login: see its claims `azp` and `nonce`"
+            );
             return None;
         }
         self.read(&claims)
@@ -140,7 +142,7 @@ impl Provider {
         let is_verified = is_verified.is_none_or(|it| *it == true || *it == "true");
         if self.jwt.user_claim == "email" && !is_verified {
             // Without this check, users could log in with somebody else's e-mail address.
-            tracing::warn!("the provider has not verified the address of a JSON Web Token");
+            tracing::warn!("the provider has not verified the email address in a JSON Web Token");
             return None;
         }
         let user = find(claims, &self.jwt.user_claim).and_then(Value::as_str);
@@ -195,7 +197,7 @@ impl Provider {
             Ok(keys) => {
                 if keys.left_out != cache.keys.left_out && !keys.left_out.is_empty() {
                     let left_out = keys.left_out.join("; ");
-                    tracing::warn!(left_out, "keys of {} are of no use here", self.jwt.issuer);
+                    tracing::warn!(left_out, "ignoring unusable keys of {}", self.jwt.issuer);
                 }
                 cache.keys = Arc::new(keys);
             }

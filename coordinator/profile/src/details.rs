@@ -39,7 +39,7 @@ const STRATEGIES: [(&str, &str, &str); 5] = [
     (
         "CartesianProduct",
         "Cartesian product",
-        "each row meets each row of the other side",
+        "each row is paired with every row of the other side",
     ),
 ];
 const JOIN_TYPES: [(&str, &str); 7] = [

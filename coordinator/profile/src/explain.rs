@@ -243,7 +243,7 @@ impl Step<'_> {
         if stage.spill_bytes > 0 {
             let spilled = readable_bytes(stage.spill_bytes);
             remarks.push(format!(
-                "{spilled} did not fit into memory, and went through the disk."
+                "{spilled} did not fit into memory, and spilled to disk."
             ));
         }
         remarks
@@ -515,7 +515,7 @@ mod tests {
                 vec![with(stage(3, 41_000), json!({"tasks": 1, "spillBytes": 3_u64 << 30}))],
                 format!(
                     "{went_into_join} It ran as a single task, so it used only one core. 3.0 GiB did not fit into \
-                     memory, and went through the disk."
+                     memory, and spilled to disk."
                 ),
             ),
             (

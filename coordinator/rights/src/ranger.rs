@@ -111,7 +111,9 @@ pub fn check(part: Part, service: &str, text: &str) -> Result<Checked, String> {
         return Err(format!("`{list}` is no list of objects"));
     }
     if json["isDelta"] == true || !json["policyDeltas"][0].is_null() {
-        return Err("the response has only changes, but Libra has asked for all".to_owned());
+        return Err(
+            "the response has only policy deltas, but Libra requested a full download".to_owned(),
+        );
     }
     if part == Part::Policies {
         if !json["serviceName"]

@@ -145,7 +145,7 @@ impl Review<'_> {
             let grant = self.meant(asked);
             for doubt in self.doubts(&grant) {
                 reviewed.warn(format!(
-                    "{doubt}. The right is granted all the same; check the name."
+                    "{doubt}. The right is granted anyway; check the name."
                 ));
             }
             let name = &grant.to;
@@ -171,7 +171,7 @@ impl Review<'_> {
             }
             if let Some(doubt) = self.principals.doubt(&meant) {
                 warnings.push(format!(
-                    "{doubt}. The policy names it all the same; check the name."
+                    "{doubt}. The policy names it anyway; check the name."
                 ));
             }
             if !asked.names_user && name != EVERYONE && self.principals.groups.contains(name) {
@@ -218,7 +218,7 @@ impl Review<'_> {
                     ));
                 }
                 reviewed.warn(format!(
-                    "Libra's grant is revoked, but it did not count. {RANGER_DECIDES}."
+                    "Libra's grant is revoked, but it had no effect. {RANGER_DECIDES}."
                 ));
             } else if taken.is_empty() {
                 let absent = format!("There is no grant {}.", grant.text());

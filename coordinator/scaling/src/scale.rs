@@ -234,7 +234,7 @@ impl Rule<'_> {
             if can_make_room && group.failed_starts.is_some_and(|it| it.lacked_room) {
                 Decision::Drain(
                     old,
-                    "its replacement has found no room beside it".to_owned(),
+                    "the cluster has no capacity to start its replacement first".to_owned(),
                 )
             } else {
                 Decision::Launch(Some(old), format!("it replaces {}", server.id))

@@ -278,7 +278,7 @@ impl Caller {
         if self.owns(&found.record.user) {
             return Ok(());
         }
-        let message = format!("the result of `{}` is for its user only", found.job());
+        let message = format!("only its own user may read the result of `{}`", found.job());
         Err(ServiceError::new(ErrorCode::Forbidden, message))
     }
 
@@ -359,7 +359,7 @@ impl Caller {
     pub(crate) fn may_run(&self) -> Result<(), ServiceError> {
         match &self.identity {
             Some(identity) if identity.role == Role::Viewer => Err(forbidden(format!(
-                "`{}` is a viewer, who runs nothing and changes nothing",
+                "`{}` is a viewer, and cannot run or change anything",
                 identity.user
             ))),
             _ => Ok(()),

@@ -6,6 +6,8 @@ use libra_raft::registry::Registry;
 
 /// The tag of all statements of dbt.
 pub(crate) const DBT_TAG: &str = "dbt";
+/// The tag that the console's SQL editor gives its statements.
+const EDITOR_TAG: &str = "editor";
 /// How the UUID in the id of each Livy session begins: `Livy` in ASCII. Its statements have the source REST.
 const LIVY_UUID_START: &str = "4c697679-";
 
@@ -19,6 +21,7 @@ pub fn client_of_statement(record: &StatementRecord) -> &'static str {
         StatementSource::Thrift => "Thrift",
         StatementSource::Mcp => "MCP",
         StatementSource::Rest if record.session_id.starts_with(LIVY_UUID_START) => "Livy",
+        StatementSource::Rest if record.tags.iter().any(|tag| tag == EDITOR_TAG) => "SQL editor",
         StatementSource::Rest | StatementSource::Unspecified => "REST",
     }
 }

@@ -194,7 +194,7 @@ impl Leader<'_> {
                 continue;
             };
             if let Err(error) = files.copy_to(target, &key, length, holder).await {
-                tracing::warn!(%error, node = %target, file = %key, "a lost copy is not replaced yet");
+                tracing::warn!(%error, node = %target, file = %key, "cannot replace a lost copy of a file yet");
                 continue;
             }
             let nodes = holders.iter().chain([&target]).map(|node| node.0).collect();

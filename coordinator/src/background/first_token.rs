@@ -47,7 +47,8 @@ pub(crate) async fn run(service: BackgroundService, registry: RaftRegistry) {
         } else if !has_warned {
             has_warned = true;
             tracing::warn!(
-                "whoever reaches this node may do everything; to change that, set libra.security.authentication to token"
+                "anyone who can reach this node has full access; to change that, set libra.security.authentication to \
+                 token"
             );
         }
         sleep(CHECK_INTERVAL).await;

@@ -67,7 +67,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
             tracing::warn!(
                 error,
                 url = source.url,
-                "cannot poll Ranger; the last copy holds, if there is one"
+                "cannot poll Ranger; using the last copy, if there is one"
             );
         }
         let note = NoteRangerPoll {

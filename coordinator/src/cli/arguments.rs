@@ -7,7 +7,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use libra_cli::ClientCommand;
 use libra_config::LoadOptions;
 
-/// A REST API for Spark SQL: a cluster of coordinators in front of Spark Connect.
+/// A highly available gateway to Spark: a cluster of coordinators in front of Spark Connect.
 #[derive(Debug, Parser)]
 #[command(name = "libra", version, arg_required_else_help = true)]
 pub(super) struct Cli {

@@ -22,11 +22,16 @@ use std::env::ArgsOs;
 use std::process::ExitCode;
 
 use arguments::{Cli, Command};
-use clap::Parser as _;
+use clap::{CommandFactory as _, Parser as _};
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure};
 use tokio::runtime::Builder;
 
 use crate::watchdog;
+
+/// The definitions of all commands and options. `deploy/docs/cli.md` is generated from them.
+pub fn command() -> clap::Command {
+    Cli::command()
+}
 
 /// Runs the command with the process's arguments.
 pub fn main(arguments: ArgsOs) -> ExitCode {

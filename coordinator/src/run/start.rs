@@ -108,7 +108,7 @@ impl<'a> Start<'a> {
     }
 
     async fn join_group(&self) -> Result<(), RunError> {
-        let mut retries = Retries::new("the cluster to take this node in", self.config);
+        let mut retries = Retries::new("this node to join the cluster", self.config);
         loop {
             match self.raft.formed(FIRST_WARNING_DELAY).await {
                 Ok(()) => return Ok(()),

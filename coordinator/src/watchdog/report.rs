@@ -23,7 +23,7 @@ pub(super) async fn report(config: Config, boot: BootInfo) {
     let dial = match Tls::start(&config) {
         Ok(tls) => tls::to_nodes(tls),
         Err(error) => {
-            tracing::error!(%error, "cannot tell the other nodes of the crash");
+            tracing::error!(%error, "cannot notify the other nodes of the crash");
             return;
         }
     };

@@ -41,7 +41,7 @@ const MAX_DEPTH: usize = 2 * spark::DataType::MAX_NESTING_LEVELS + 8;
 /// The Arrow stream is invalid.
 #[derive(Debug, Error)]
 pub(crate) enum IpcError {
-    #[error("an Arrow message is cut short or has no valid head")]
+    #[error("an Arrow message is cut short or has no valid header")]
     BadMessage,
     #[error("an Arrow stream does not begin with a schema")]
     NoSchema,
@@ -49,7 +49,7 @@ pub(crate) enum IpcError {
     Unexpected(&'static str),
     #[error("an Arrow batch does not decode: {0}")]
     Arrow(#[from] ArrowError),
-    #[error("an Arrow batch names bytes that it does not have")]
+    #[error("an Arrow batch refers to bytes outside of its body")]
     BadBuffers,
     #[error("an Arrow batch does not decode")]
     Undecodable,

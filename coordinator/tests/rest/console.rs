@@ -1,6 +1,8 @@
 //! The pages of the console, as a browser gets them without JavaScript.
 
 use http::Method;
+use libra_proto::registry::{Finish, StatementState, Written};
+use libra_proto::types::ErrorClass;
 
 use tokio::time::Duration;
 
@@ -38,6 +40,9 @@ async fn all_pages_are_there_for_browsers_only() {
         "/statements",
         "/statements?show=longest",
         "/statements?show=users",
+        "/statements?show=waiting",
+        "/statements?show=faults",
+        "/statements?show=streams",
         "/statements/job-1",
         "/sessions",
         "/sessions/default",
@@ -143,7 +148,6 @@ async fn a_failed_statement_shows_its_error_in_lists_and_its_result_can_be_downl
     node.succeed_with(succeeded, &rows).await;
 
     for path in [
-        "/",
         "/statements",
         "/statements?text=NOWHERE&state=failed&user=&since=&until=",
     ] {
@@ -181,6 +185,64 @@ async fn a_failed_statement_shows_its_error_in_lists_and_its_result_can_be_downl
     let path = format!("/api/v1/statements/job-{succeeded}/result");
     let accept = [("accept", "application/vnd.apache.arrow.stream")];
     assert_eq!(arrow.bytes, client.get_with(&path, &accept).await.bytes);
+}
+
+#[tokio::test]
+async fn the_overview_shows_system_failures_but_no_mistakes_of_users() {
+    let node = TestNode::shared().await;
+    let client = &node.client;
+    node.fail(client.submit("SELECT * FROM nowhere").await)
+        .await;
+    page(client, "/").await.assert_lacks("System failures");
+    for _ in 0..4 {
+        let outcome = Finish {
+            error: Some(ErrorClass::SparkUnreachable.error("no route")),
+            written: Written::No.into(),
+            ..Finish::default()
+        };
+        node.end(
+            client.submit("SELECT 1").await,
+            StatementState::Failed,
+            outcome,
+        )
+        .await;
+    }
+    for (path, rows) in [("/", 3), ("/statements?show=faults", 4)] {
+        let shown = page(client, path).await;
+        shown.assert_lacks("TABLE_OR_VIEW_NOT_FOUND");
+        assert_eq!(
+            shown.text().matches("LIBRA_SPARK_UNREACHABLE").count(),
+            rows,
+            "{path}"
+        );
+    }
+    page(client, "/").await.assert_contains("and 1 more");
+}
+
+#[tokio::test]
+async fn a_statements_page_begins_with_its_text_and_its_rows_or_error() {
+    let node = TestNode::shared().await;
+    let (failed, succeeded) = (
+        node.client.submit("SELECT x").await,
+        node.client.submit("SELECT 1").await,
+    );
+    node.fail(failed).await;
+    node.succeed_with(succeeded, &[(&[1], &[None])]).await;
+    for (job, outcome) in [
+        (failed, r#"class="failure""#),
+        (succeeded, r#"id="result""#),
+    ] {
+        let shown = page(&node.client, &format!("/statements/job-{job}")).await;
+        let parts = [
+            r#"class="source""#,
+            outcome,
+            r#"class="progress""#,
+            "<dt>User</dt>",
+        ];
+        let positions = parts.map(|it| shown.text().find(it).expect(it));
+        assert!(positions.is_sorted(), "{}", shown.text());
+        assert_eq!(shown.text().contains("Why is it slow?"), job == succeeded);
+    }
 }
 
 #[tokio::test]
@@ -436,7 +498,7 @@ async fn the_overview_counts_the_same_statements_in_its_tile_and_below() {
             let overview = page(&node.client, "/").await;
             let text = overview.text();
             let in_tile = text.contains("<dt>Running</dt><dd>1</dd>");
-            assert_eq!(in_tile, text.contains("1 runs, of pool default"), "{text}");
+            assert_eq!(in_tile, text.contains("1 running and 0 waiting"), "{text}");
             assert_eq!(in_tile, text.contains("/statements/job-"), "{text}");
             assert!(
                 text.contains("<dt>Sessions of clients</dt><dd>0<span class=\"muted\"> of 1000<"),

@@ -76,7 +76,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "maxStalenessSeconds",
             label: "Oldest reused result (seconds)",
-            help: "For this long, a query gets its last result without Spark, and can miss running and outside writes",
+            help: "Maximum age of a cached result that may miss running and outside writes",
             kind: Kind::Limit { max: MAX },
             if_missing: Reset,
             get: |pool| limit(pool.max_staleness_seconds),
@@ -124,7 +124,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "users",
             label: "Users who may use it",
-            help: "The users who may use the pool. If no user and no group is listed, everybody may",
+            help: "The users who may use the pool. If no user and no group is listed, the pool is open to all",
             kind: Kind::Names,
             if_missing: Keep,
             get: |pool| json!(pool.open_to.clone().unwrap_or_default().users),
@@ -151,7 +151,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "defaultForGroups",
             label: "Default pool of these groups",
-            help: "The groups whose members have this default pool. A pool that lists the user counts first",
+            help: "The groups whose members have this default pool. A pool that lists the user by name takes precedence",
             kind: Kind::Names,
             if_missing: Keep,
             get: |pool| json!(pool.default_for.clone().unwrap_or_default().groups),

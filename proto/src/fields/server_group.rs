@@ -19,7 +19,7 @@ impl FieldTable for ServerGroupSettings {
         Field {
             name: "source",
             label: "source",
-            help: "Where the servers come from: somebody else runs them at fixed addresses, or Libra launches them",
+            help: "Where the servers come from: you run them at fixed addresses, or Libra launches them",
             kind: Kind::Choice(&["addresses", "launcher"]),
             if_missing: Keep,
             get: |group| json!(group.source()),
@@ -64,7 +64,7 @@ impl FieldTable for ServerGroupSettings {
         Field {
             name: "spare",
             label: "spare",
-            help: "Number of warm servers beyond the need",
+            help: "Number of idle servers that are kept ready for new load",
             kind: Kind::Whole {
                 min: 0,
                 max: MAX_SERVERS,
@@ -76,7 +76,7 @@ impl FieldTable for ServerGroupSettings {
         Field {
             name: "idleMinutes",
             label: "idle minutes",
-            help: "How long the need must have been lower before a server is drained",
+            help: "How long a server must be unneeded before it is drained",
             kind: Kind::Duration,
             if_missing: Reset,
             get: |group| json!(group.idle_ms as f64 / MINUTE_MS as f64),

@@ -42,7 +42,7 @@ pub fn add_pattern(pattern: &str) {
 /// # Errors
 /// If the pattern is no regular expression, or uses a feature that only Java supports. The error says what is allowed.
 pub fn check_pattern(pattern: &str) -> Result<(), String> {
-    let allowed = "a regular expression without look-around and back-references: Libra hides what it fits, too";
+    let allowed = "a regular expression without look-around and back-references, because Libra also uses it for redaction";
     Regex::new(pattern).map_or_else(|_| Err(allowed.to_owned()), |_| Ok(()))
 }
 

@@ -186,7 +186,8 @@ text_id!(
     /// The name of an uploaded file. Batches refer to it as `libra:{name}`.
     FileName,
     "file name",
-    "1 to 255 bytes: letters, digits, blanks and `._-+@=~()&!'`; the first one no `.`, `-` or blank, the last one no blank",
+    "1 to 255 bytes: letters, digits, spaces and `._-+@=~()&!'`; no `.`, `-` or space at the start, and no space at \
+     the end",
     |bytes| {
         // The other characters have a meaning in URLs, in Hadoop's patterns, or in the lists of `spark-submit`.
         let is_allowed = |b: &u8| is_label_byte(*b) || b" +=~()&!'".contains(b) || !b.is_ascii();

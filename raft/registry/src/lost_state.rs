@@ -126,12 +126,12 @@ pub(super) fn unreported_loss<'a>(session: &'a SessionRecord, user: &str) -> Opt
 /// The error of a statement that is refused because of lost state. `is_partial` = the rest of the state was restored.
 pub(super) fn refusal(reason: &str, is_partial: bool) -> StatementError {
     let loss = if is_partial {
-        "the session continues in another Spark session, but a part of what earlier statements have set is gone"
+        "the session continues in another Spark session, but some of the state that earlier statements set is lost"
     } else {
-        "the Spark session of earlier statements is gone, and with it what they may have set: the current schema, \
-         settings, temporary views, variables, functions"
+        "the Spark session of earlier statements is gone, and so is its state: the current schema, settings, temporary \
+         views, variables, functions"
     };
     ErrorClass::SessionReset.error(format!(
-        "{loss}. The statement was not run. Set again what it needs, then repeat it. Reason: {reason}"
+        "{loss}. The statement was not run. Recreate the state that it needs, then repeat it. Reason: {reason}"
     ))
 }

@@ -336,8 +336,7 @@ fn end_of(
         | StatementState::Cancelled => return statement,
     };
     let message = format!(
-        "the statement was {was} when the backup was taken that this cluster was restored from: it \
-         may have run since"
+        "this cluster was restored from a backup in which the statement was {was}: it may have run since"
     );
     statement.set_state(StatementState::Failed);
     statement.set_written(statement.written_if_it_can(Written::Unknown));
@@ -362,7 +361,7 @@ fn ended_batches(
         if !batch.state().has_ended() {
             let was = batch.state().label();
             let message = format!(
-                "the batch was {was} when the backup was taken that this cluster was restored from: it may have run since"
+                "this cluster was restored from a backup in which the batch was {was}: it may have run since"
             );
             batch.set_state(BatchState::Failed);
             batch.error = Some(ErrorClass::OutcomeUnknown.error(message));

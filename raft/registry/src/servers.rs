@@ -213,7 +213,7 @@ impl Registry {
         if server.conf != *conf {
             Some("the Spark settings of its group have changed")
         } else if hashes.is_some_and(|(launch, agreed)| launch.launch_hash != agreed) {
-            Some("the nodes have another plug-in, or other Spark settings")
+            Some("the plug-in or the Spark settings on the nodes have changed")
         } else if server.warm
             && max_age_ms != 0
             && now_ms.saturating_sub(server.since_ms) >= max_age_ms

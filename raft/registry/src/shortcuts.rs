@@ -133,7 +133,7 @@ impl Registry {
         } else if jobs.is_some_and(|it| it.changing_state > 0) {
             "another statement may be changing its session"
         } else if lacks_report && !safety::is_off(Safety::SessionReport) {
-            "a failed statement may have changed its session; the next SET or USE clears that up"
+            "a failed statement may have changed its session; the next SET or USE resolves this"
         } else if state.is_some_and(|it| !is_described(it)) {
             "its session has cached data, files, code, a view without SQL text, or more than 64 KiB of state"
         } else {

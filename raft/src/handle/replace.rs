@@ -109,7 +109,7 @@ impl Inner {
             if !vote.committed && before.as_ref() == Some(&vote) {
                 tracing::info!(
                     term = vote.leader_id.term,
-                    "the votes are divided: electing again"
+                    "split vote: starting another election"
                 );
                 // The call only fails if the node stops.
                 let _ = inner.raft.trigger().elect(false).await;

@@ -57,7 +57,7 @@ def commands_need_no_core():
     with dbapi.connect(f"grpc+tcp://127.0.0.1:{os.environ['FLIGHT_PORT']}", autocommit=True) as flight:
         assert "'column_name': 'id'" in str(flight.adbc_get_objects().read_all().to_pylist())
         assert flight.adbc_get_table_schema("orders").names == ["id"]
-    assert json.loads(api.page("/sql/names?session=default&in=[%22spark_catalog%22,%22default%22]")) == ["orders"]
+    assert json.loads(api.page("/sql/names?session=default&in=[%22spark_catalog%22,%22default%22]")) == [{"name": "orders", "type": "table"}]
 
 
 def a_statement_says_for_whom_it_waits():
@@ -67,7 +67,12 @@ def a_statement_says_for_whom_it_waits():
     assert until_waits(waiter)["jobIds"] == [holder]
     assert f"core, in use by {holder}" in admin("statements", "show", job)
     assert f"the cores are in use by {holder}" in api.page(f"/statements/{job}")
-    assert "and 1 for a core" in api.page("/")
+    overview = api.page("/")
+    assert "<dt>Running</dt><dd>1</dd>" in overview and '<dt>Waiting</dt><dd>1<span class="muted"> (1 for a core)' in overview
+    running, waiting = overview.split('id="waiting"')
+    assert f'id="{holder}"' in running and f'id="{job}"' in waiting and f"the cores are in use by {holder}" in waiting
+    listed = api.page("/statements?show=waiting")
+    assert f'id="{job}"' in listed and f'id="{holder}"' not in listed and 'data-state="waiting"' in listed
     assert 'libra_pool_waiting_for_core{pool="default"} 1' in api.page("/actuator/prometheus")
     api.call("POST", f"statements/{holder}/cancel")
     assert api.rows_of(waiter) == [[1]]

@@ -164,7 +164,7 @@ async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result
             .status()?
             .success()
     );
-    dev1.until_printed("node 2 has ended (signal: 9); 2 of 3 are still running")
+    dev1.until_printed("node 2 has exited (signal: 9); 2 of 3 are still running")
         .await?;
     ensure!(is_running(pids[0]) && is_running(pids[2]));
     dev1.process.signal(Signal::INT)?;

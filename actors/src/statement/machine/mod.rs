@@ -247,7 +247,7 @@ impl Machine {
             Stopped::BeforeAnyEffect => self.requested_end().unwrap_or_else(interrupted),
             Stopped::Unclear => unknown(MAY_HAVE_WRITTEN),
             Stopped::AfterItsEnd => lost(
-                "the statement ran to its end, but was stopped before all its rows were sent",
+                "the statement completed, but was stopped before all its rows were sent",
                 Written::Yes,
             ),
         })
@@ -330,13 +330,12 @@ impl Machine {
         match status {
             KnownStatus::Running | KnownStatus::Ending => self.wait(false),
             KnownStatus::Succeeded => finish(lost(
-                "the statement ran to its end, but Spark no longer has its result",
+                "the statement completed, but Spark no longer has its result",
                 Written::Yes,
             )),
-            KnownStatus::Failed => finish(End::FailedInSpark(
-                ErrorClass::ResultLost
-                    .error("the statement failed in Spark, which no longer has its error"),
-            )),
+            KnownStatus::Failed => finish(End::FailedInSpark(ErrorClass::ResultLost.error(
+                "the statement failed in Spark, and the error details are no longer available",
+            ))),
             KnownStatus::Cancelled(stopped) => self.canceled(stopped),
             KnownStatus::Unknown => match self.requested_end_of_missing(now) {
                 Some(end) => self.poison(end),
@@ -421,7 +420,7 @@ fn give_up(why: &str) -> Action {
 fn interrupted() -> End {
     End::Failed(
         ErrorClass::Interrupted
-            .error("Spark cancelled the statement, but nobody requested that in Libra"),
+            .error("Spark cancelled the statement, although Libra did not request it"),
         Written::No,
     )
 }
@@ -448,8 +447,8 @@ fn java_error() -> End {
         error_class: "INTERNAL_ERROR".to_owned(),
         sql_state: "XX000".to_owned(),
         message:
-            "a Java error ended the statement, and Spark did not say which: its log does. The \
-                  usual cause is a stack overflow, because expressions are nested too deeply"
+            "the statement failed with a Java error that Spark did not report: see Spark's log. The usual cause is a \
+             stack overflow, because expressions are nested too deeply"
                 .to_owned(),
         ..StatementError::default()
     })

@@ -678,7 +678,7 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
             &[not_found.clone(), Event::Status(KnownStatus::Succeeded)],
             young,
             finish(lost(
-                "the statement ran to its end, but Spark no longer has its result",
+                "the statement completed, but Spark no longer has its result",
                 Written::Yes,
             )),
         ),

@@ -78,7 +78,7 @@ fn advice_for(code: Code) -> Option<&'static str> {
         ),
         Code::ResourceExhausted => Some("try again in a moment"),
         Code::Aborted => {
-            Some("something else was changed at the same time: check the result, and try again")
+            Some("another change was made at the same time: check the result, and try again")
         }
         Code::Internal | Code::Unknown | Code::DataLoss => {
             Some("the log of that coordinator has details")

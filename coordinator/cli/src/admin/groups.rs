@@ -14,10 +14,10 @@ use crate::output::{Cell, Change, Page, Printable, Sink, watch};
 pub(super) enum GroupsCommand {
     /// Lists the groups and their members. Those of an identity provider, LDAP or certificates are shown as last seen.
     List(WatchArguments),
-    /// Adds users to a group, which may be new. It counts for their next statement, with the tokens that they have.
+    /// Adds users to a new or existing group. The change applies to their next statement, and needs no new token.
     #[command(after_help = "Example: libra admin groups add analysts alice bob")]
     Add(Members),
-    /// Removes users from a group. It counts for their next statement.
+    /// Removes users from a group. The change applies to their next statement.
     Remove(Members),
 }
 

@@ -12,7 +12,7 @@ use crate::output::{Cell, Change, Page, Printable, Sink, age, state, watch};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum LocksCommand {
-    /// Lists who holds the locks of tables, and who waits.
+    /// Lists the table locks with their holders and waiters.
     List(WatchArguments),
     /// Frees the locks of a Spark server or a batch that has died during a commit or a streaming query.
     ///
@@ -39,7 +39,7 @@ pub(super) async fn locks(
         }
         LocksCommand::Release { owner, sure } => {
             let action = format!("release the locks of {owner}");
-            let consequence = "If its process is only paused or cut off, it can delete the rows of the next writer.";
+            let consequence = "If its process is only paused or unreachable, it can delete the rows of the next writer.";
             confirm(sure.yes, &action, consequence)?;
             let request = ReleaseLocksRequest {
                 owner: owner.clone(),

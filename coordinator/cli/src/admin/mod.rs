@@ -162,7 +162,7 @@ enum AdminCommand {
     /// The tokens: list, create, revoke.
     #[command(subcommand)]
     Tokens(tokens::TokensCommand),
-    /// The rights on tables: list, missing, grant, revoke.
+    /// The rights (privileges) on tables: list, missing, grant, revoke.
     #[command(subcommand)]
     Rights(rights::RightsCommand),
     /// The certificates of nodes and users: create.

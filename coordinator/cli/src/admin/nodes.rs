@@ -51,7 +51,7 @@ pub(super) enum NodesCommand {
         #[command(flatten)]
         watch: WatchArguments,
     },
-    /// Adds a node to the cluster, without a vote; the node need not run yet.
+    /// Adds a node to the cluster as a non-voting member; the node need not run yet.
     ///
     /// Then start the node with the other nodes' addresses in libra.cluster.peers. It copies the
     /// registry by itself. Then promote it.
@@ -73,7 +73,7 @@ pub(super) enum NodesCommand {
     /// Moves a node's sessions and leadership to other nodes. It takes no sessions until it is
     /// undrained or restarted.
     Drain(SureNodeArguments),
-    /// Lets a node take sessions again.
+    /// Lets a drained node accept sessions again.
     Undrain(NodeArguments),
     /// Makes a node the leader.
     Transfer {
@@ -186,8 +186,7 @@ pub(super) async fn nodes(
             let response = call!(client, &action, undrain_node(request))?;
             let done = if response.changed {
                 format!(
-                    "node {node} takes sessions again; to move some back: libra admin sessions \
-                     rebalance"
+                    "node {node} accepts sessions again; to move some back: libra admin sessions rebalance"
                 )
             } else {
                 format!("node {node} was not draining")
@@ -292,7 +291,7 @@ pub(super) async fn snapshot(
     let done = if response.written {
         format!("node {node} has written a snapshot of log index {index}")
     } else {
-        format!("the newest snapshot of node {node} is of log index {index} already")
+        format!("node {node} already has a snapshot at log index {index}")
     };
     sink.show(&Change::new(done, response.written, ()))
 }
@@ -382,7 +381,7 @@ impl Printable for ClusterStatusResponse {
         }
         if totals.waiting_for_lock > 0 {
             let waiting = format!(
-                "{} of the running statements wait for one",
+                "{} of the running statements wait for a table lock",
                 totals.waiting_for_lock
             );
             facts.push(("locks", Cell::text(waiting).toned(Tone::Warn)));

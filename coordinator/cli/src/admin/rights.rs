@@ -26,7 +26,7 @@ pub(super) enum RightsCommand {
         #[command(flatten)]
         every: WatchArguments,
     },
-    /// Prints the commands that grant the rights which statements lacked.
+    /// Prints grant commands for the privileges that statements were missing.
     ///
     /// Libra records these rights while the setting `rights` is `report` or `on`. So the list also has the rights
     /// of attempts that were refused for good reasons: read it before you run the commands.

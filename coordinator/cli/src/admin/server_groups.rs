@@ -24,9 +24,9 @@ const SHOWN_CHANGES: usize = 20;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ServerGroupsCommand {
-    /// Lists the server groups, with their need.
+    /// Lists the server groups, with the number of servers that their load needs.
     List(WatchArguments),
-    /// Shows a server group: its settings, its servers, and why they came and went.
+    /// Shows a server group: its settings, its servers, and the reasons for autoscaling.
     Show {
         #[command(flatten)]
         group: GroupArguments,
@@ -41,7 +41,7 @@ pub(super) enum ServerGroupsCommand {
     Replace {
         #[command(flatten)]
         group: GroupArguments,
-        /// Sessions leave the old servers even if they lose something, and streaming queries are cancelled.
+        /// Moves sessions off the old servers even if they lose state, and streaming queries are cancelled.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -119,13 +119,15 @@ pub(super) async fn server_groups(
             confirm(
                 sure.yes,
                 &action,
-                "Its sessions are closed, and its servers end.",
+                "Its sessions are closed, and its servers are stopped.",
             )?;
             let request = RemoveServerGroupRequest { name: name.clone() };
             let changed = call!(client, &action, remove_server_group(request))?.changed;
             let done = match (changed, name == DEFAULT_GROUP) {
-                (false, _) => "has the settings of the file already: nothing has changed",
-                (true, true) => "has the settings of the file again",
+                (false, _) => {
+                    "already has the settings of the configuration file: nothing has changed"
+                }
+                (true, true) => "was reset to the settings of the configuration file",
                 (true, false) => "was removed",
             };
             sink.show(&Change::new(
@@ -155,7 +157,7 @@ async fn set(client: &mut Client, sink: &Sink, arguments: SetArguments) -> Resul
             &format!("was created; to use it: libra admin pools set POOL --server-group {name}")
         }
         (false, true) => "is set",
-        (false, false) => "has these settings already: nothing has changed",
+        (false, false) => "already has these settings: nothing has changed",
     };
     let server_group = response.server_group.unwrap_or_default();
     sink.show(&Change::new(
@@ -173,7 +175,8 @@ async fn replace(
     yes: bool,
 ) -> Result<(), AdminError> {
     let action = format!("replace the servers of {name}");
-    let consequence = "Sessions lose what cannot move, and streaming queries are cancelled.";
+    let consequence =
+        "Sessions lose any state that cannot be moved, and streaming queries are cancelled.";
     confirm(yes || !force, &action, consequence)?;
     let request = ReplaceServersRequest {
         name: name.to_owned(),

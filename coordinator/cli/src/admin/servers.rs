@@ -20,7 +20,7 @@ use crate::output::{Cell, Change, Fields, Page, Printable, Sink, state, watch};
 pub(super) enum ServersCommand {
     /// Lists the servers of all groups.
     List(WatchArguments),
-    /// Shows which promises hold on each Spark server. `libra admin doctor` says what to do about the others.
+    /// Shows which guarantees hold on each Spark server. `libra admin doctor` says what to do about the others.
     Promises,
     /// Adds a server: new sessions can be placed there at once.
     ///
@@ -33,7 +33,7 @@ pub(super) enum ServersCommand {
         /// A server group whose source is `addresses`.
         #[arg(long, default_value = "default")]
         server_group: String,
-        /// The most statements that run at once on this server [default: as its group says].
+        /// Maximum number of concurrent statements on this server [default: that of its group].
         #[arg(
             long,
             value_name = "NUMBER",
@@ -46,13 +46,13 @@ pub(super) enum ServersCommand {
     Set {
         #[command(flatten)]
         server: ServerArguments,
-        /// The most statements that run at once on this server; 0 = as its group says.
+        /// Maximum number of concurrent statements on this server; 0 = that of its group.
         #[arg(long, value_name = "NUMBER")]
         slots: u32,
     },
     /// Places no new sessions on a server, and moves those that are there to other servers.
     ///
-    /// Queries and writes that run end on this server. Sessions that would lose something stay, such as those
+    /// Running queries and writes finish on this server. Sessions that would lose state stay, such as those
     /// with checkpoints.
     Drain(ServerArguments),
     /// Places new sessions on a server again.

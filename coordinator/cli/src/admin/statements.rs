@@ -276,7 +276,9 @@ impl Printable for Cancelled {
         let page = Page::default().grid(none, self.response.statements.iter().map(row));
         match self.response.remaining {
             0 => page,
-            more => page.line(format!("{more} more match: run the command again")),
+            more => page.line(format!(
+                "{more} more statements match: run the command again"
+            )),
         }
     }
 }
@@ -292,7 +294,7 @@ impl Printable for ListStatementsResponse {
         if self.next.is_empty() {
             page
         } else {
-            page.line("there are more; --limit 0 shows all")
+            page.line("there are more statements; --limit 0 shows all")
         }
     }
 }

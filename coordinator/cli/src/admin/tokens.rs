@@ -47,7 +47,7 @@ pub(super) struct CreateArguments {
     /// Adds the user to this group, with all their tokens; may be given several times.
     #[arg(long, value_name = "NAME")]
     group: Vec<String>,
-    /// A role for this token, beside the roles that libra.security.roles gives to the user.
+    /// A role for this token, in addition to the roles that libra.security.roles gives to the user.
     #[arg(long, value_enum)]
     role: Option<TokenRole>,
     /// When the token expires, such as 12h, 30d or 2027-01-01 [default: never].
@@ -68,8 +68,8 @@ enum TokenRole {
 }
 
 /// Shown with a new token while authentication is off.
-const WARNING_NO_AUTHENTICATION: &str = "Authentication is off: nobody is asked for a token, and this one protects nothing. To turn it on, set \
-     libra.security.authentication: [token].";
+const WARNING_NO_AUTHENTICATION: &str = "Authentication is off: requests need no token, so this token protects \
+    nothing. To turn it on, set libra.security.authentication: [token].";
 
 /// Runs a command for tokens.
 pub(super) async fn tokens(

@@ -16,7 +16,7 @@ use crate::output::{Cell, Change, Page, Printable, Sink, count, utc_time, watch}
 
 #[derive(Debug, Subcommand)]
 pub(super) enum UsersCommand {
-    /// Lists the users who have got a token or a group, or have sent a request.
+    /// Lists the users who have a token or a group, or have sent a request.
     List(WatchArguments),
     /// Shows a user's groups, tokens and running work.
     Show {
@@ -25,7 +25,7 @@ pub(super) enum UsersCommand {
     },
     /// Locks a user out on all ports, and ends their sessions, statements and batches.
     ///
-    /// It holds for every way to log in. Tokens, groups, grants and tables stay, so `enable` lets the user go on.
+    /// This applies to all authentication methods. Tokens, groups, grants and tables stay, so `enable` restores access.
     Disable {
         /// The user's name.
         user: String,
@@ -36,12 +36,12 @@ pub(super) enum UsersCommand {
         #[arg(long, short, hide = true)]
         yes: bool,
     },
-    /// Lets a disabled user in again, with the tokens that they had.
+    /// Enables a disabled user again; the user's tokens stay valid.
     Enable {
         /// The user's name.
         user: String,
     },
-    /// Gives all tables, views and schemas of a user to another one.
+    /// Transfers the ownership of all tables, views and schemas of a user to another user.
     #[command(after_help = "Example: libra admin users hand-over ann --to ben")]
     HandOver {
         /// The present owner.

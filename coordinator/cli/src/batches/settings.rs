@@ -67,7 +67,7 @@ pub(super) struct SettingArguments {
     /// Ignored: use --pool.
     #[arg(long)]
     queue: Option<String>,
-    /// Ignored: a program runs at most once.
+    /// Ignored: use --restart.
     #[arg(long)]
     supervise: bool,
 }

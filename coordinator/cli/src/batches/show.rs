@@ -64,7 +64,7 @@ enum BatchesCommand {
     Log {
         /// The id, such as batch-7.
         batch: String,
-        /// Goes on until the batch has ended.
+        /// Follows the output until the batch has ended.
         #[arg(long, short)]
         follow: bool,
         /// Only the output of this attempt, counted from 1 [default: all attempts].
@@ -134,7 +134,7 @@ impl Printable for BatchList {
     fn page(&self, now: DateTime<Utc>) -> Page {
         let page = Page::default().grid("no batches", self.batches.iter().map(|it| row(it, now)));
         match &self.next {
-            Some(_) => page.line("there are more: --limit shows them"),
+            Some(_) => page.line("there are more batches: raise --limit to see them"),
             None => page,
         }
     }

@@ -46,10 +46,10 @@ pub struct SubmitArguments {
     /// Files for the working folder of the program and of each executor, separated by commas; `a.conf#b.conf` is named `b.conf` there.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     files: Vec<String>,
-    /// Archives that are unpacked there, separated by commas; `packages.tar.gz#env` is unpacked as `env`.
+    /// Archives to unpack in the working folders, separated by commas; `packages.tar.gz#env` is unpacked as `env`.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     archives: Vec<String>,
-    /// A name for lists [default: the name of the file].
+    /// The display name of the batch [default: the name of the file].
     #[arg(long)]
     name: Option<String>,
     /// The pool that runs the program [default: your default pool].
@@ -61,7 +61,7 @@ pub struct SubmitArguments {
     /// Ends the program after this time, such as 2h, queue time included.
     #[arg(long, value_name = "TIME", value_parser = length)]
     timeout: Option<Duration>,
-    /// With on-failure, the program runs again after a failure, with growing pauses.
+    /// With on-failure, the program restarts after a failure, with exponential backoff.
     #[arg(long, value_name = "WHEN", default_value = "never", value_parser = ["never", "on-failure"])]
     restart: String,
     /// Restarts the program at most this often [default: no limit].
@@ -175,7 +175,7 @@ async fn to_end(calls: &Calls, id: &str) -> Result<Batch, BatchError> {
         _ = signals.next() => {}
     }
     tell(&format!(
-        "cancelling {id}; press Ctrl-C again to stop waiting for its end"
+        "cancelling {id}; press Ctrl-C again to stop waiting"
     ));
     let cancelled = async {
         cancel(calls, id).await?;

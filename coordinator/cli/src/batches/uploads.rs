@@ -71,7 +71,7 @@ impl Uploads {
         if !path.is_file() {
             let path = path.display();
             let message = format!(
-                "there is no file {path} here; if Spark's machines have it, write local:{path}"
+                "there is no file {path} here; if it is on the Spark cluster's machines, use local:{path}"
             );
             return Err(BatchError::Argument(message));
         }

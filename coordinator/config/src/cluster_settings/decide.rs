@@ -217,7 +217,7 @@ fn checked(name: &str, value: Option<&str>) -> Result<(&'static str, Option<Stri
     let setting = SETTINGS.iter().find(|setting| setting.name == key.name());
     let Some(setting) = setting else {
         return Err(format!(
-            "settings of the cluster only. Set {} in application.yml of each node, and restart it",
+            "cluster-wide settings only. Set {} in application.yml of each node, and restart the node",
             key.path
         ));
     };

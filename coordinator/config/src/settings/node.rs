@@ -20,7 +20,7 @@ pub struct Node {
     /// Folder for the Raft log, the registry and the results.
     #[key(default = "./data", one = path)]
     pub data_dir: PathBuf,
-    /// A second process that reports a crash of this node to the others at once, and restarts it.
+    /// Runs a watchdog process, which reports a crash of this node to the others at once and restarts the node.
     #[key(default = "true", one = flag)]
     pub watchdog: bool,
     /// Listen address of each port; 0 = any free port. Without an address, this node does not have the port.
@@ -57,7 +57,7 @@ pub struct Cluster {
     /// Longest time without a leader after which a node starts an election.
     #[key(skip)]
     pub election_max: Duration,
-    /// A node that cannot renew its lease for this time loses its sessions to other nodes.
+    /// Lease duration: if a node cannot renew its lease for this long, its sessions fail over to other nodes.
     #[key(name = "lease-ms", default = "1200", one = |v| millis(v, 100, 600_000))]
     pub lease: Duration,
 }
@@ -68,7 +68,7 @@ pub struct Http {
     /// Origins that browsers may call from, such as `["https://app.example"]`; empty = CORS is off.
     #[key(default = "[]", list = |items| items.iter().map(|item| origin(item)).collect())]
     pub cors_origins: Vec<String>,
-    /// More names of this node, for OAuth at /mcp, and on loopback addresses without logins: `[libra.example]`.
+    /// More host names of this node, for OAuth at /mcp and for loopback nodes without authentication.
     #[key(default = "[]", list = host_names)]
     pub hosts: Vec<String>,
 }

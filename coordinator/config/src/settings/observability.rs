@@ -11,10 +11,10 @@ use crate::parse::{Allowed, collector, path, ratio, some, text, word};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.audit")]
 pub struct Audit {
-    /// File for one JSON line per statement, change and refusal; unset = no audit.
+    /// Audit log file, with one JSON line per statement, change and refusal; unset = no audit log.
     #[key(one = some(path))]
     pub file: Option<PathBuf>,
-    /// redacted: without values; full: without secrets only; none: no text of statements.
+    /// SQL text in the audit log: redacted (without literals), full (only secrets are hidden) or none.
     #[key(default = "redacted", one = |v| word(v, &AUDITED_SQL))]
     pub sql: AuditedSql,
 }
@@ -54,10 +54,10 @@ pub struct Lineage {
     /// The whole URL of the endpoint.
     #[key(one = some(lineage_endpoint))]
     pub url: Option<String>,
-    /// Namespace of the jobs in these events.
+    /// Namespace of the jobs in OpenLineage events.
     #[key(default = "libra", one = text)]
     pub namespace: String,
-    /// Bearer token for the receiver, better as LIBRA_LINEAGE_API_KEY.
+    /// Bearer token for the receiver; prefer the variable LIBRA_LINEAGE_API_KEY.
     #[key(one = some(api_key))]
     pub api_key: Option<Secret>,
 }
@@ -87,10 +87,10 @@ fn api_key(key: &str) -> Result<Secret, Allowed> {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.log")]
 pub struct Log {
-    /// text, or json with one object per line.
+    /// Log format: text, or json with one object per line.
     #[key(default = "text", one = |v| word(v, &[("text", LogFormat::Text), ("json", LogFormat::Json)]))]
     pub format: LogFormat,
-    /// Filter directives: a level (error, warn, info, debug, trace), and module=level.
+    /// Log level (error, warn, info, debug or trace), and overrides as module=level, separated by commas.
     #[key(default = "info,ractor=warn,openraft=error,sled=warn", one = log_level)]
     pub level: String,
 }

@@ -18,7 +18,7 @@ use crate::proxies::{Proxy, hosts};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.security")]
 pub struct Security {
-    /// Of token, jwt, ldap, kerberos, certificate; none = no login; default: `[token]`, loopback: none.
+    /// Authentication methods: token, jwt, ldap, kerberos, certificate, or none; default: token, on loopback none.
     ///
     /// Empty = no authentication. `None` = the default, which depends on the listen addresses.
     #[key(list = |items| methods(items).map(Some))]
@@ -29,21 +29,21 @@ pub struct Security {
     /// Users with the role `viewer`.
     #[key(skip)]
     pub viewers: Members,
-    /// Who may use a pool: `{reports: {groups: [g]}}`; `libra admin pools set` counts first.
+    /// Access lists of pools, such as `{reports: {groups: [g]}}`; `libra admin pools set` takes precedence.
     ///
     /// A pool that is not listed is open to all users.
     #[key(default = "{}", lists = insert_pool_members)]
     pub pools: BTreeMap<String, Members>,
-    /// For whom an account may act, and from where: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
+    /// Proxy users, with the users that each may impersonate: `{hue: {users: [u], groups: [g], hosts: [h]}}`.
     #[key(default = "{}", lists = insert_proxy_list)]
     pub proxies: BTreeMap<String, Proxy>,
-    /// Whether Spark checks the rights of users on tables: off, report (only lists missing ones) or on.
+    /// Authorization on tables: off, report (only records missing privileges) or on (enforces privileges).
     #[key(path = "libra.rights", default = "off", one = rights_mode)]
     pub rights: RightsMode,
-    /// true: /actuator/prometheus and /actuator/metrics need no credential.
+    /// Allows /actuator/prometheus and /actuator/metrics without authentication.
     #[key(default = "false", one = flag)]
     pub open_metrics: bool,
-    /// How long an expired credential can still read and cancel the statements that it began.
+    /// Grace period in which an expired credential can still read and cancel the statements that it submitted.
     #[key(name = "expired-grace-minutes", default = "720", one = |v| minutes(v, 0, TEN_YEARS))]
     pub expired_grace: Duration,
     #[key(section)]
@@ -54,7 +54,7 @@ pub struct Security {
     pub kerberos: Kerberos,
     #[key(section)]
     pub login: Login,
-    /// A token of an administrator, accepted until the cluster has made one itself.
+    /// Initial admin token, accepted until the first admin token is created in the cluster.
     #[key(path = "libra.bootstrap-token", one = |v| Ok(Some(Secret::new(v))))]
     pub bootstrap_token: Option<Secret>,
 }
@@ -110,7 +110,7 @@ pub struct Jwt {
     /// The claim with the user's name.
     #[key(default = "sub", one = text)]
     pub user_claim: String,
-    /// The claim with the user's groups: a list, or words; dots lead into claims: realm_access.roles.
+    /// The claim with the user's groups, as a list or words; dots select a nested claim: realm_access.roles.
     #[key(default = "groups", one = text)]
     pub groups_claim: String,
 }
@@ -119,7 +119,7 @@ pub struct Jwt {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.security.ldap")]
 pub struct Ldap {
-    /// The directory that checks passwords: ldaps://host or ldaps://host:port.
+    /// URL of the LDAP server: ldaps://host or ldaps://host:port.
     #[key(one = text)]
     pub url: String,
     /// CAs of the directory's certificate (PEM file); default: those of the system.
@@ -128,25 +128,25 @@ pub struct Ldap {
     /// Allows ldap:// to another machine: passwords can then be read on the network.
     #[key(default = "false", one = flag)]
     pub allow_unencrypted: bool,
-    /// The account that searches for users and groups; unset = anonymous.
+    /// DN of the account that searches for users and groups; unset = anonymous bind.
     #[key(one = text)]
     pub bind_dn: String,
-    /// Password of that account, better as LIBRA_SECURITY_LDAP_BIND_PASSWORD.
+    /// Password of `bind-dn`; prefer the variable LIBRA_SECURITY_LDAP_BIND_PASSWORD.
     #[key(one = |v| Ok((!v.is_empty()).then(|| Secret::new(v))))]
     pub bind_password: Option<Secret>,
-    /// Users are below this entry: ou=people,dc=example.
+    /// Base DN of users, such as ou=people,dc=example.
     #[key(one = text)]
     pub user_base: String,
-    /// Finds the entry of a user; {user} is the name in lower case.
+    /// Search filter for a user's entry; {user} is the user name in lower case.
     #[key(default = "(uid={user})", one = ldap_filter)]
     pub user_filter: String,
-    /// Groups are below this entry, and the `cn` in their DN is their name; unset = no groups.
+    /// Base DN of groups; a group's name is the `cn` in its DN; unset = no groups.
     #[key(one = text)]
     pub group_base: String,
-    /// Finds the groups of a user; {dn} is the user's entry.
+    /// Search filter for a user's groups; {dn} is the user's DN.
     #[key(default = "(|(member={dn})(uniqueMember={dn})(memberUid={user}))", one = ldap_filter)]
     pub group_filter: String,
-    /// one: groups are directly below group-base; subtree: at any depth, and equal names are one group.
+    /// Search scope below `group-base`: one, or subtree, in which groups with equal names are one group.
     #[key(name = "group-scope", default = "one", one = |v| word(v, &[("one", false), ("subtree", true)]))]
     pub has_group_subtree: bool,
 }
@@ -155,16 +155,16 @@ pub struct Ldap {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.security.kerberos")]
 pub struct Kerberos {
-    /// The keys of the services that clients name, such as HTTP/HOST; changes need no restart.
+    /// Keytab with the service principals, such as HTTP/HOST; a changed file needs no restart.
     #[key(one = some(path))]
     pub keytab: Option<PathBuf>,
     /// The realms whose users may log in: with `[EXAMPLE.COM]`, alice@EXAMPLE.COM is alice.
     #[key(default = "[]", list = names)]
     pub realms: Vec<String>,
-    /// The users of other principals, which are refused otherwise: {hue/h1@EXAMPLE.COM: hue}.
+    /// Maps other principals, which are otherwise refused, to users: {hue/h1@EXAMPLE.COM: hue}.
     #[key(default = "{}", map = insert_principal)]
     pub names: BTreeMap<String, UserName>,
-    /// Offered on Thrift's binary transport: auth, auth-int, auth-conf; Python's clients need `[auth]`.
+    /// SASL quality of protection for binary Thrift: auth, auth-int, auth-conf; Python clients need `[auth]`.
     #[key(default = "[auth]", list = protections)]
     pub protection: Vec<Protection>,
 }
@@ -207,7 +207,7 @@ fn insert_principal(users: &mut BTreeMap<String, UserName>, principal: &str, use
         || principal.contains('*')
     {
         return Err(
-            "a user's name below a whole principal, such as hue/h1@EXAMPLE.COM, without `*`"
+            "a whole principal without `*`, such as hue/h1@EXAMPLE.COM, mapped to a user name"
                 .to_owned(),
         );
     }
@@ -219,16 +219,16 @@ fn insert_principal(users: &mut BTreeMap<String, UserName>, principal: &str, use
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.security.login")]
 pub struct Login {
-    /// Client of `jwt.issuer` that people log in with in a browser; unset = only by token or certificate.
+    /// OpenID Connect client id at `jwt.issuer`, for single sign-on in a browser; unset = no single sign-on.
     #[key(one = text)]
     pub client_id: String,
-    /// Secret of that client, better as LIBRA_SECURITY_LOGIN_CLIENT_SECRET; unset = it has none.
+    /// Client secret; prefer the variable LIBRA_SECURITY_LOGIN_CLIENT_SECRET; unset = a public client.
     #[key(one = |v| Ok(Some(Secret::new(v))))]
     pub client_secret: Option<Secret>,
-    /// What the issuer is asked for beside `openid`, so that it sends the claims of `jwt`.
+    /// Scopes to request in addition to `openid`, so that the issuer sends the user and groups claims.
     #[key(default = "[profile, email]", list = names)]
     pub scopes: Vec<String>,
-    /// How long a login lasts; changes of the user's groups count from the next one on.
+    /// Lifetime of a browser login; changes of the user's groups take effect at the next login.
     #[key(name = "lifetime-minutes", default = "720", one = |v| minutes(v, 1, TEN_YEARS))]
     pub lifetime: Duration,
 }
@@ -237,7 +237,7 @@ pub struct Login {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.ranger")]
 pub struct Ranger {
-    /// Ranger Admin, such as `https://ranger:6182`; its policies then decide about tables; unset = no Ranger.
+    /// URL of Ranger Admin, such as `https://ranger:6182`, to authorize tables by its policies; unset = no Ranger.
     #[key(one = some(ranger_url))]
     pub url: Option<String>,
     /// Name of the Hive service in Ranger; needed with `url`.
@@ -246,10 +246,10 @@ pub struct Ranger {
     /// The account that downloads the policies; unset = no login.
     #[key(one = text)]
     pub user: String,
-    /// Password of that account, better as LIBRA_RANGER_PASSWORD.
+    /// Password of `user`; prefer the variable LIBRA_RANGER_PASSWORD.
     #[key(one = |v| Ok((!v.is_empty()).then(|| Secret::new(v))))]
     pub password: Option<Secret>,
-    /// Time between two questions to Ranger for changes.
+    /// Interval at which Libra polls Ranger for changed policies.
     #[key(name = "poll-seconds", default = "30", one = |v| whole(v, 1, 300).map(Duration::from_secs))]
     pub poll_interval: Duration,
 }
@@ -295,16 +295,16 @@ pub struct Tls {
     /// CAs that certify only the nodes of this cluster (PEM file); needed with `peers`.
     #[key(one = some(path))]
     pub node_ca: Option<PathBuf>,
-    /// Certificate of `node-ca` for `grpc` and other nodes (PEM file); default: `certificate`.
+    /// Certificate for `grpc` and traffic between nodes, signed by `node-ca` (PEM file); default: `certificate`.
     #[key(one = some(path))]
     pub node_certificate: Option<PathBuf>,
     /// Private key of `node-certificate` (PEM file).
     #[key(one = some(path))]
     pub node_key: Option<PathBuf>,
-    /// How often these files are read; changes need no restart.
+    /// Interval at which the TLS files are reloaded, so that rotation needs no restart.
     #[key(name = "reload-seconds", default = "10", one = |v| seconds(v, 1))]
     pub reload: Duration,
-    /// true: connections without TLS work too, while a running cluster is changed to TLS.
+    /// Also accepts connections without TLS, to migrate a running cluster to TLS.
     #[key(default = "false", one = flag)]
     pub optional: bool,
 }

@@ -22,15 +22,15 @@ pub const REDACTION_KEY: &str = "spark.redaction.regex";
 #[derive(Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "spark")]
 pub struct Spark {
-    /// Spark Connect servers, for the first start; later changes: `libra admin servers`.
+    /// Spark Connect servers of a new cluster; change them later with `libra admin servers`.
     ///
     /// Never empty.
     #[key(default = r#"["sc://127.0.0.1:15002"]"#, list = remotes)]
     pub remote: Vec<Remote>,
-    /// Program that switches off the host of a silent Spark server; exit code 0 is proof of death.
+    /// Fencing program that powers off the host of an unresponsive Spark server; exit code 0 confirms that it is off.
     #[key(one = some(local_file))]
     pub fence_command: Option<PathBuf>,
-    /// FAIR or FIFO between pools.
+    /// Scheduling mode between pools: FAIR or FIFO.
     ///
     /// Never unspecified.
     #[key(name = "config.spark.scheduler.mode", default = "FAIR", one = scheduling_mode)]
@@ -38,7 +38,7 @@ pub struct Spark {
     /// File with pools in Spark's format, such as fairscheduler.xml; a missing file is an error.
     #[key(name = "config.spark.scheduler.allocation.file", one = some(local_file))]
     pub allocation_file: Option<PathBuf>,
-    /// Any other key: default for all Spark sessions and for the server that `cargo dev` starts.
+    /// Other Spark settings: defaults for all Spark sessions, and for the server that `cargo dev` starts.
     #[key(name = "config", default = "{}", map = insert_setting)]
     pub conf: BTreeMap<String, String>,
     #[key(section)]

@@ -41,7 +41,7 @@ pub struct Scheduler {
     /// Maximum number of queued statements in one pool; more are refused with 429.
     #[key(default = "10000", one = |v| whole(v, 1, 10_000_000))]
     pub max_queued: u32,
-    /// Default pools of users: {alice: reports}; `libra admin pools set` counts first.
+    /// Default pool of each user, such as {alice: reports}; `libra admin pools set` takes precedence.
     ///
     /// Entries for a pool are ignored once an operator has set the pool's `defaultForUsers`.
     #[key(default = "{}", map = insert_default_pool)]
@@ -51,33 +51,33 @@ pub struct Scheduler {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.results")]
 pub struct Results {
-    /// Maximum number of rows in a result; a longer result is cut there and has "truncated": true.
+    /// Maximum number of rows in a result; a longer result is truncated and has "truncated": true.
     #[key(default = "1000000", one = |v| whole(v, 1, 1_000_000_000_000))]
     pub max_rows: u64,
-    /// Maximum size of a result in bytes; a larger result is cut after the last complete batch.
+    /// Maximum size of a result in bytes; a larger result is truncated after the last complete Arrow batch.
     ///
     /// Measured in Arrow format.
     #[key(default = "1GiB", one = |v| bytes(v, 1 << 10, 1 << 50))]
     pub max_bytes: u64,
-    /// Results up to this size are kept in the memory of all nodes (128MiB in all); 0B = all in files.
+    /// Results up to this size are kept in the memory of all nodes (128MiB in total); 0B = only in files.
     #[key(default = "1KiB", one = |v| bytes(v, 0, 4 << 10))]
     pub inline_bytes: u64,
     /// How long ended statements and their results are kept.
     #[key(name = "retention-minutes", default = "1440", one = |v| minutes(v, 1, TEN_YEARS))]
     pub retention: Duration,
-    /// How long the Idempotency-Key of a statement that writes is kept at least, once it has ended.
+    /// Minimum time for which the Idempotency-Key of a write is kept after the write has ended.
     #[key(name = "idempotency-minutes", default = "1440", one = |v| minutes(v, 1, TEN_YEARS))]
     pub key_retention: Duration,
     /// Maximum number of ended statements to keep; fewer if their texts exceed 512MiB in total.
     #[key(default = "100000", one = |v| whole(v, 1, 10_000_000))]
     pub retention_statements: u32,
-    /// Number of nodes that store each result, at most all nodes.
+    /// Replication factor of results: the number of nodes that store each result, at most all nodes.
     #[key(default = "2", one = |v| whole(v, 1, 100))]
     pub replicas: u32,
-    /// Whether equal queries share a result while nothing has changed.
+    /// Enables the result cache: equal queries share a result until their tables change.
     #[key(default = "true", one = flag)]
     pub reuse: bool,
-    /// Promises that only this cluster changes tables, so that hits need no Spark.
+    /// Declares that only this cluster writes the tables, so that the result cache can answer without Spark.
     #[key(default = "false", one = flag)]
     pub sole_writer: bool,
 }
@@ -86,10 +86,10 @@ pub struct Results {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.history")]
 pub struct History {
-    /// How many days ended statements can be found, without their results.
+    /// Retention of the query history in days; the history has ended statements without their results.
     #[key(name = "days", default = "30", one = days)]
     pub time: Duration,
-    /// Maximum number of ended statements that can be found; each takes about 1KiB of disk.
+    /// Maximum number of statements in the query history; each takes about 1KiB of disk.
     #[key(default = "1000000", one = |v| whole(v, 1, 1_000_000_000))]
     pub statements: u32,
 }
@@ -97,16 +97,16 @@ pub struct History {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.batches")]
 pub struct Batches {
-    /// Runs batches on another Spark cluster than spark.launch.master, with the other settings of spark.launch.
+    /// Spark master for batches; default: spark.launch.master; the other settings of spark.launch still apply.
     #[key(one = some(master))]
     pub master: Option<String>,
     /// Maximum number of batches that run at once in the whole cluster; each has a driver of its own.
     #[key(default = "4", one = |v| whole(v, 1, MAX_COUNT))]
     pub max_running: u32,
-    /// Longest pause before a batch restarts; the pauses begin at one second, and double.
+    /// Maximum backoff before a batch restarts; the backoff begins at one second and doubles.
     #[key(name = "max-restart-pause-seconds", default = "300", one = |v| seconds(v, 1))]
     pub max_restart_pause: Duration,
-    /// How much of the output of each attempt of a batch is kept; the rest is dropped.
+    /// Maximum size of the log of one attempt of a batch; further output is dropped.
     #[key(default = "64MiB", one = |v| bytes(v, 1 << 10, 1 << 40))]
     pub log_bytes: u64,
     /// Total size of all files that users have uploaded for batches; more are refused with 429.
@@ -137,19 +137,19 @@ pub struct Limits {
     /// Total size of a request's headers; more are refused with 431.
     #[key(default = "32KiB", one = |v| memory(v, 8 << 10, 1 << 20))]
     pub header_bytes: usize,
-    /// Maximum number of requests at once, long polls included; more are refused with 429.
+    /// Maximum number of concurrent requests, long polls included; more are refused with 429.
     #[key(default = "2000", one = |v| whole(v, 1, 1_000_000))]
     pub concurrent_requests: usize,
-    /// Maximum number of event streams, downloads and clients' operations at once; more are refused with 429.
+    /// Maximum number of open event streams, downloads and client operations; more are refused with 429.
     #[key(default = "2000", one = |v| whole(v, 1, 1_000_000))]
     pub open_streams: usize,
-    /// Maximum number of clients' connections, at most half of the files that the process may open.
+    /// Maximum number of client connections, at most half of the process's limit of open files.
     #[key(default = "8000", one = |v| whole(v, 1, 1_000_000))]
     pub connections: u64,
     /// Memory for requests and for the plans that wait for a slot; more are refused with 429.
     #[key(default = "512MiB", one = |v| bytes(v, 1 << 20, 1 << 40))]
     pub request_bytes: u64,
-    /// How much of each limit one user can hold; has no effect on requests without a user; 1 = everything.
+    /// Per-user quota, as a fraction of each limit; requests without a user are exempt; 1 = no quota.
     ///
     /// In thousandths.
     #[key(default = "0.5", one = share)]
@@ -166,10 +166,10 @@ pub struct Limits {
     /// Maximum number of queued and running statements of one user; more are refused with 429.
     #[key(default = "20000", one = |v| whole(v, 1, MAX_COUNT))]
     pub statements_per_user: u32,
-    /// Longest time until a request is answered, long polls included; after it 504.
+    /// Request timeout, long polls included; a slower request fails with 504.
     #[key(name = "request-seconds", default = "58", one = |v| seconds(v, 56))]
     pub request_timeout: Duration,
-    /// A client that reads nothing of its answer for this time is disconnected.
+    /// A client that reads nothing of its response for this long is disconnected.
     #[key(name = "stalled-reader-seconds", default = "300", one = |v| seconds(v, 1))]
     pub stalled_reader: Duration,
 }

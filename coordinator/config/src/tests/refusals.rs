@@ -252,7 +252,7 @@ const FILES: &[(&str, &[&str])] = &[
         &["a whole principal"],
     ),
     ("libra.security.kerberos.protection: []", &["auth-conf"]),
-    ("libra.security.proxies.hue.hosts: [a]", &["for nobody"]),
+    ("libra.security.proxies.hue.hosts: [a]", &["has no users"]),
     (
         "libra.security.proxies.hue.hosts: [10.0.0.0/33]",
         &["networks"],

@@ -138,7 +138,7 @@ fn a_file_cannot_have_both_forms_of_the_default_addresses() {
 fn the_group_default_cannot_have_addresses_and_a_launcher() {
     let yaml = "spark.server-groups.default: {addresses: [sc://a:1], source: launcher}";
     let error = load(yaml, &[], &[LAUNCHER]).err().unwrap();
-    assert!(error.contains("because the group has some"), "{error}");
+    assert!(error.contains("because the group lists"), "{error}");
 }
 
 #[test]

@@ -57,7 +57,7 @@ fn quorum(facts: &Facts, findings: &mut Findings) {
                  accepts no requests; missing: node {missing}"
             ),
             "restart the missing nodes with their own data directories; no stored data is lost. If their disks are \
-             gone for good, see deploy/docs/lost-quorum.md",
+             gone for good, see deploy/docs/disaster-recovery.md",
         );
     } else if all > 1 && working == majority && working < all {
         add(
@@ -114,7 +114,7 @@ fn leader(facts: &Facts, findings: &mut Findings) {
             Severity::Note,
             Some(cluster.node_id),
             format!("tokens are {LOCAL_TOKEN_CHECK}"),
-            "nothing: until there is a leader, they only open health, metrics, status and doctor",
+            "nothing: until there is a leader, tokens only give access to health, metrics, status and doctor",
         );
     }
     let named: BTreeMap<u64, BTreeSet<u64>> = facts

@@ -37,8 +37,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Check::Disk,
                 Severity::Problem,
                 Some(node.id()),
-                format!("it cannot write its audit log {}, and loses the lines: {}", detail("path"), detail("error")),
-                "create the folder, let the node's user write there, or free disk space. The next line is then written",
+                format!("it cannot write its audit log {}, so audit records are lost: {}", detail("path"), detail("error")),
+                "create the folder, give the node's user write access, or free disk space. Logging then resumes",
             );
         }
     }
@@ -62,13 +62,13 @@ fn judge_hadoop(node: u64, hadoop: &ComponentDiagnosis, findings: &mut Findings)
     let (problem, cure) = (detail("problem"), detail("cure"));
     if !hadoop.up {
         let what = format!(
-            "it gets no tokens from Hadoop, so it cannot launch servers or batches: {problem}"
+            "it cannot get Hadoop delegation tokens, so it cannot launch servers or batches: {problem}"
         );
         add(Severity::Problem, what, cure);
     } else if !problem.is_empty() {
         add(
             Severity::Warning,
-            format!("a user has got no tokens from Hadoop: {problem}"),
+            format!("cannot get Hadoop delegation tokens for a user: {problem}"),
             cure,
         );
     } else if detail("hasCheckedProxyRule") != "true" {
@@ -76,7 +76,7 @@ fn judge_hadoop(node: u64, hadoop: &ComponentDiagnosis, findings: &mut Findings)
         add(
             Severity::Note,
             what.to_owned(),
-            "log in as a user, and ask again",
+            "log in as a regular user, and check again",
         );
     }
     let local = detail("localDrivers");

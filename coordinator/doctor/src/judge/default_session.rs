@@ -25,8 +25,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Note,
                 None,
                 format!(
-                    "all users share the session `default`, and a session uses one server: its statements get nothing \
-                     from further servers of the server group {name}"
+                    "all users share the session `default`, and a session uses one server: its statements cannot use \
+                     the other servers of the server group {name}"
                 ),
                 format!("nothing, if other clients use these servers; otherwise: {cure}"),
             );

@@ -12,7 +12,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             Severity::Warning,
             None,
             format!(
-                "lineage is not sent: {}. Runs that wait: {}",
+                "lineage is not sent: {}. Pending runs: {}",
                 lineage.problem, lineage.unsent
             ),
             "start the receiver, and check libra.lineage on all nodes. The runs are then sent",
@@ -24,10 +24,10 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             Severity::Warning,
             None,
             format!(
-                "lineage has lost runs in the last 24 hours. In all, {} were dropped and {} rejected",
+                "the lineage of some runs was lost in the last 24 hours. In total, {} were dropped and {} rejected",
                 lineage.dropped, lineage.rejected
             ),
-            "the leader's log names the rejected ones. A higher libra.history.statements lets more runs wait",
+            "the leader's log names the rejected runs. Raise libra.history.statements to keep more pending runs",
         );
     }
 }

@@ -26,13 +26,13 @@ fn avoidable_limit(limit: &AvoidableLimit, findings: &mut Findings) {
         (
             severity,
             "everybody".to_owned(),
-            "close them, which counts where users log in: libra admin pools set POOL --groups GROUP",
+            "restrict those pools, which takes effect if authentication is on: libra admin pools set POOL --groups GROUP",
         )
     } else {
         (
             Severity::Note,
             first_names(&limit.users),
-            "take these users out of them; nothing, if they are meant to choose",
+            "remove these users from those pools; nothing, if they are meant to choose",
         )
     };
     let what = format!(

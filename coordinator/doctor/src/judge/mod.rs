@@ -41,7 +41,7 @@ pub enum Check {
     Lag,
     /// Nodes hold their leases.
     Leases,
-    /// There is room on the disks, and the audit log can be written.
+    /// The disks have free space, and the audit log can be written.
     Disk,
     /// The disks are fast enough when writes are synced.
     Fsync,
@@ -55,13 +55,13 @@ pub enum Check {
     Servers,
     /// The pool plugin is loaded in Spark.
     Plugin,
-    /// The promises about tables hold on each Spark server, and no lock is stuck.
+    /// The guarantees about tables hold on each Spark server, and no lock is stuck.
     Tables,
     /// The nodes' configuration files match the cluster's settings, and the settings fit together.
     Settings,
     /// No limit is nearly reached, and none can be avoided by naming another pool.
     Limits,
-    /// Libra has a fresh copy of Ranger's policies, and it is known who can get around policies.
+    /// Libra has a fresh copy of Ranger's policies, and it is known which users can bypass policies.
     Policies,
     /// Lineage is off, or its receiver takes all runs.
     Lineage,

@@ -100,9 +100,9 @@ fn membership(node: &NodeFacts, findings: &mut Findings) {
             Check::Nodes,
             Severity::Note,
             id,
-            "it is draining: it takes no sessions",
+            "it is draining: it accepts no sessions",
             format!(
-                "when it should take sessions again: libra admin nodes undrain {}",
+                "to let it accept sessions again: libra admin nodes undrain {}",
                 node.id()
             ),
         ),
@@ -140,7 +140,7 @@ fn readiness(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Find
         Severity::Problem,
         Some(node.id()),
         format!("it is not ready{reason}"),
-        "it takes no requests until it is ready; other findings or its log may say why",
+        "it accepts no requests until it is ready; other findings or its log may say why",
     );
 }
 
@@ -218,7 +218,7 @@ fn disk(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings)
                 listed(&disk.readers),
                 disk.data_dir
             ),
-            "run Spark as a user of the machine of its own: see security.md",
+            "run Spark under a separate operating system user: see security.md",
         );
     }
     let (free, total, least) = (disk.free_bytes, disk.total_bytes, disk.min_free_bytes);

@@ -14,7 +14,11 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     };
     for (right, holders, how) in [
         ("CODE", &status.with_code, "with their own programs"),
-        ("PATH", &status.with_path, "if the path has a table's files"),
+        (
+            "PATH",
+            &status.with_path,
+            "if the path contains a table's files",
+        ),
     ] {
         if !holders.is_empty() {
             let is_public = holders.iter().any(|it| it == EVERYONE);
@@ -22,7 +26,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Check::Policies,
                 if is_public { Severity::Warning } else { Severity::Note },
                 None,
-                format!("those with the right {right} get around policies {how}: {}", listed(holders)),
+                format!("users with the right {right} can bypass policies {how}: {}", listed(holders)),
                 format!("revoke {right} from all who must not see hidden rows and values. `libra admin rights list` shows the grants"),
             );
         }
@@ -41,7 +45,7 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
     let mut add = |severity, what: String, next: &str| {
         findings.add(Check::Policies, severity, None, what, next)
     };
-    let cure = "check that Ranger runs, and libra.ranger on all nodes";
+    let cure = "check that Ranger is running, and check libra.ranger on all nodes";
     match ranger.age_ms {
         None => add(
             Severity::Problem,
@@ -55,7 +59,7 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
                 Severity::Warning
             },
             format!(
-                "the copy of {source} was last confirmed {} s ago, and still decides. {error}",
+                "the copy of {source} was last confirmed {} s ago, and is still enforced. {error}",
                 age_ms / 1_000
             ),
             cure,
@@ -66,7 +70,7 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
         add(
             Severity::Warning,
             format!(
-                "{source} decides on all nodes, but these have another libra.ranger, or none: {}",
+                "{source} applies on all nodes, but libra.ranger is different or missing on these: {}",
                 listed(&ranger.differing_nodes)
             ),
             "give all nodes the same libra.ranger, and restart them",
@@ -75,7 +79,7 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
     if ranger.only_reports {
         add(
             Severity::Warning,
-            "the setting `rights` is `report`, so Ranger's policies refuse nothing".to_owned(),
+            "the setting `rights` is `report`, so Ranger's policies are not enforced".to_owned(),
             "libra admin settings set rights on",
         );
     }

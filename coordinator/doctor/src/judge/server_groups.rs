@@ -65,7 +65,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 );
             }
             if server.state() == ServerState::Draining && !server.pinned_by.is_empty() {
-                let what = format!("{id} should go, but sessions pin it: {}", pins(server));
+                let what = format!("{id} is draining, but sessions pin it: {}", pins(server));
                 add(Severity::Warning, what, &how_to_unpin(group, id));
             }
         }
@@ -73,8 +73,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             add(
                 Severity::Warning,
                 format!(
-                    "each server of the server group {name} has a default catalog of its own, so a table that is \
-                     made there is gone when its session moves"
+                    "each server of the server group {name} has its own default catalog, so a session loses the tables \
+                     created there when it moves"
                 ),
                 "set spark.catalog.metastore, or name a shared catalog in spark.sql.defaultCatalog (deploy/docs/catalog.md)",
             );
@@ -92,8 +92,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             add(
                 Severity::Warning,
                 format!(
-                    "the server group {name} has no shared folder, so a session with uploads or secrets keeps its \
-                     server from ending"
+                    "the server group {name} has no shared folder, so a session with uploads or secrets prevents its \
+                     server from stopping"
                 ),
                 "set spark.catalog.warehouse, or spark.libra.sharedFolder in the group's config, to a folder that all servers reach",
             );

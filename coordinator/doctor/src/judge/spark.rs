@@ -45,7 +45,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                     "{name} is not among the servers of node {}",
                     listed(without)
                 ),
-                "give all nodes the same spark.remote: sessions on it cannot move there",
+                "give all nodes the same spark.remote; otherwise this server's sessions cannot move to those nodes",
             );
         }
     }
@@ -138,7 +138,7 @@ fn task_reaper(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) 
             Severity::Note,
             None,
             format!("{name} runs in local mode, where nothing can end a task that ignores a cancellation"),
-            "nothing, to try things out; for many users, run Spark on a cluster: see deploy/docs/runaways.md",
+            "nothing, if this is a trial; for many users, run Spark on a cluster: see deploy/docs/runaways.md",
         );
     }
 }
@@ -239,7 +239,7 @@ fn safeguards(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             Severity::Warning,
             None,
             format!(
-                "{name} keeps lists of files: who has read a table does not see what others write to it"
+                "{name} caches file listings: a session that has read a table does not see what others write to it"
             ),
             "start Spark with spark.sql.filesourceTableRelationCacheSize=0, or with the plug-in of \
              this version (coordinator/spark-plugin)",
@@ -265,7 +265,7 @@ fn token(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             Check::Spark,
             Severity::Note,
             None,
-            format!("rights are on, but {name} asks for no token: whoever reaches its port can act as any user"),
+            format!("rights are on, but {name} asks for no token: anyone who can reach its port can act as any user"),
             "nothing, if a firewall lets only Libra reach the port; otherwise set SPARK_CONNECT_AUTHENTICATE_TOKEN \
              (deploy/docs/rights.md)",
         );

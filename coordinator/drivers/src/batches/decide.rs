@@ -28,7 +28,8 @@ pub(super) const LAST_REPORT_TIMEOUT: Duration = Duration::from_secs(45);
 const MAX_UNKNOWN_SILENCE: Duration = Duration::from_secs(600);
 /// If a batch must stop, its driver is killed after this time without a report.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-const WAITS_FOR_PROOF: &str = "a report of its silent driver, or proof that its program has ended";
+const WAITS_FOR_PROOF: &str =
+    "a report from its unresponsive driver, or proof that its program has ended";
 /// Spark's settings for the memory of a program's processes, and their default in MiB.
 const MEMORY: [&str; 2] = ["spark.driver.memory", "spark.executor.memory"];
 const DEFAULT_MEMORY: u64 = 1_024;
@@ -124,8 +125,7 @@ fn starting(batch: &BatchRecord, observed: &Observed) -> Option<Act> {
         }
         Some(DriverState::Running) if observed.runs_for > REPORT_TIMEOUT => {
             return Some(Act::Fail(format!(
-                "its driver has not reached Libra within {} s; is libra.node.advertise-http an address for Spark's \
-                 cluster?",
+                "its driver has not reached Libra within {} s; can Spark's cluster reach libra.node.advertise-http?",
                 REPORT_TIMEOUT.as_secs()
             )));
         }

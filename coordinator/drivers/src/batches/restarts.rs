@@ -51,7 +51,7 @@ pub(super) async fn prove_deaths(launches: &Launches) {
                 tracing::info!(
                     batch = name,
                     proof,
-                    "the program of a batch has certainly ended"
+                    "the program of a batch is confirmed to have ended"
                 );
                 service.end_lost_batch(&batch, &proof, true).await;
             }

@@ -219,7 +219,7 @@ fn ready(server: &ServerRecord, observed: &Observed) -> Option<Act> {
     }
     if server.is_elastic() && observed.down > Some(MAX_DOWN) {
         return Some(Act::Replace(
-            "its driver lives, but has run nothing for minutes",
+            "its driver is alive, but has been unable to run statements for minutes",
         ));
     }
     match &observed.defect {

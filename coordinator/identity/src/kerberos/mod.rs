@@ -79,8 +79,8 @@ impl Acceptor {
             )
         };
         let file = std::fs::read(&self.keytab).map_err(|error| unreadable(&error))?;
-        let keys =
-            keytab::parse(&file).ok_or_else(|| unreadable(&"it is no keytab, or has no keys"))?;
+        let keys = keytab::parse(&file)
+            .ok_or_else(|| unreadable(&"it is not a keytab, or has no keys"))?;
         let keys = Arc::new(keys);
         *self.keys.lock() = keys.clone();
         Ok(keys)

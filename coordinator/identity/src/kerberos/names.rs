@@ -14,13 +14,15 @@ pub fn user_of(principal: &str, security: &Security) -> Result<UserName, String>
     }
     let refusal = |why: &str| {
         format!(
-            "the principal `{principal}` {why}; an operator can give it a user in libra.security.kerberos.names"
+            "the principal `{principal}` {why}; an operator can map it to a user in libra.security.kerberos.names"
         )
     };
     // An `@` inside of a name is escaped with a backslash, which no user's name has.
     let (name, realm) = principal.split_once('@').unwrap_or((principal, ""));
     if !config.realms.iter().any(|it| it == realm) {
-        return Err(refusal("is of no realm in libra.security.kerberos.realms"));
+        return Err(refusal(
+            "belongs to no realm in libra.security.kerberos.realms",
+        ));
     }
     if name.contains('/') {
         return Err(refusal("has an instance"));
@@ -29,7 +31,7 @@ pub fn user_of(principal: &str, security: &Security) -> Result<UserName, String>
     // disabled one could come back.
     if name.contains(char::is_uppercase) && !security.has_directory() {
         return Err(refusal(
-            "has capitals, and Libra has no LDAP directory that says they do not matter",
+            "has capitals, which Libra accepts only with an LDAP directory",
         ));
     }
     let user = name.to_ascii_lowercase().parse();

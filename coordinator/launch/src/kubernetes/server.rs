@@ -68,7 +68,7 @@ impl Kubernetes {
             Err(reason) => {
                 tracing::warn!(
                     reason,
-                    "cannot create the pod without Spark's help, so spark-submit launches a server"
+                    "cannot create the pod directly, so spark-submit launches a server"
                 );
                 return self.fallback.start(driver).await;
             }

@@ -92,7 +92,7 @@ impl Connect {
             }
             Kind::ResourceProfile if self.services.core.config().limits_exclusive_servers() => {
                 let allowed =
-                    "none, because spark.launch.limits holds for all executors of a session";
+                    "none, because spark.launch.limits applies to all executors of a session";
                 Err(ServiceError::invalid("resource profile", "of a DataFrame", allowed).into())
             }
             Kind::Work | Kind::ResourceProfile => {
@@ -583,11 +583,13 @@ fn is_ended_by_libra(record: &StatementRecord) -> bool {
 async fn end_without_request(upstream: &Upstream, record: &StatementRecord) -> Status {
     let error = if record.is_query() {
         ErrorClass::ResultLost.error(
-            "the Spark server was lost before the client had the whole result. The query has changed nothing: run it again",
+            "the Spark server was lost before the client received the whole result. The query has changed nothing: run \
+             it again",
         )
     } else {
         ErrorClass::ServerLost.error(
-            "the Spark server was lost, and nothing was written. The operation does not run again, because its client has lost the coordinator that had the request",
+            "the Spark server was lost, and nothing was written. The operation is not retried, because its client lost \
+             the connection to the coordinator that held the request",
         )
     };
     let (attempt, failure) = ((JobId(record.job), ""), Some((Written::No, error)));

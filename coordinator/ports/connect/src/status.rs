@@ -15,12 +15,12 @@ const SQL_EXCEPTION: &str = "org.apache.spark.SparkSQLException";
 
 /// Error: the request cannot be decoded.
 pub(super) fn malformed<E>(_: E) -> Status {
-    Status::invalid_argument("the request is no message of Spark Connect")
+    Status::invalid_argument("the request is not a valid Spark Connect message")
 }
 
 /// Error: the session has left the server of this call. Clients repeat the call.
 pub(super) fn session_moves() -> Status {
-    Status::unavailable("the session moves to another Spark server")
+    Status::unavailable("the session is moving to another Spark server")
 }
 
 /// Error: no node has the plan of this operation. The client then sends the request again.

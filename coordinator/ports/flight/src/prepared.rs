@@ -82,8 +82,9 @@ impl Prepared {
     /// Reads a handle.
     pub(super) fn read(handle: &Bytes) -> Result<Self, Status> {
         let prepared = Self::decode(handle.clone());
-        prepared
-            .map_err(|_| Status::invalid_argument("the handle is no prepared statement of Libra"))
+        prepared.map_err(|_| {
+            Status::invalid_argument("the handle is not a prepared statement of Libra")
+        })
     }
 
     /// The same statement with bound parameters: one row for each execution.

@@ -81,7 +81,7 @@ impl Drop for AwaitedStatement {
             (self.call.services.clone(), self.call.caller_now(), self.job);
         tokio::spawn(async move {
             if let Err(error) = services.statements.cancel(&caller, job, None).await {
-                tracing::warn!(job_id = %job, %error, "the statement of a client that left was not cancelled");
+                tracing::warn!(job_id = %job, %error, "cannot cancel the statement of a disconnected client");
             }
         });
     }

@@ -39,5 +39,5 @@ pub(super) fn is_about_sql(status: &Status) -> bool {
 
 /// The error for a request that is not a Flight SQL message.
 pub(super) fn malformed<E>(_: E) -> Status {
-    Status::invalid_argument("the request is no message of Arrow Flight SQL")
+    Status::invalid_argument("the request is not a valid Arrow Flight SQL message")
 }

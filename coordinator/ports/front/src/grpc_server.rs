@@ -75,9 +75,7 @@ fn check_headers(headers: &HeaderMap, max_bytes: usize) -> Result<(), Status> {
     // A browser adds the user's certificate or password to requests of any web page, but never a token.
     let token = || bearer_token(authorization(headers)?);
     if headers.contains_key(header::ORIGIN) && token().is_none() {
-        return Err(Status::permission_denied(
-            "pages of browsers cannot call this port",
-        ));
+        return Err(Status::permission_denied("web pages cannot call this port"));
     }
     Ok(())
 }

@@ -178,7 +178,7 @@ pub fn check_query(uri: &Uri, known: &[&str]) -> Result<(), ServiceError> {
     };
     if uri.path().contains(';') {
         let message =
-            "Libra takes no parameters after `;` in a path; allowed: parameters after `?`";
+            "Libra does not accept parameters after `;` in a path; allowed: parameters after `?`";
         return Err(ServiceError::new(ErrorCode::InvalidRequest, message));
     }
     let Some((name, _)) = query_of(uri).find(|(name, _)| !is_known(name)) else {

@@ -48,7 +48,7 @@ pub use headers::{
 };
 pub use http_server::{HttpServerOptions, serve_http};
 pub use port_server::PortServer;
-pub use status::Failure;
+pub use status::{Failure, status_code};
 
 use libra_service::{
     AuthService, Caller, Core, Credentials, ErrorCode, Limit, Purpose, ServiceError,

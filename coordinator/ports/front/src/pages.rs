@@ -79,7 +79,7 @@ fn is_known(host: &str, config: &Config) -> bool {
 
 fn refused(header: &str, value: &str, allowed: &str) -> ServiceError {
     let message = format!(
-        "the page of another site may have sent this request: its header `{header}` is `{value}`, allowed: {allowed}"
+        "this may be a cross-site request: its header `{header}` is `{value}`, allowed: {allowed}"
     );
     let error = FieldError::new(header, value, allowed);
     ServiceError::new(ErrorCode::Forbidden, message).with_fields(vec![error])

@@ -36,7 +36,7 @@ impl From<Status> for Failure {
 }
 
 /// The gRPC status of an error, on every port.
-fn status_code(code: ErrorCode) -> Code {
+pub fn status_code(code: ErrorCode) -> Code {
     match code {
         ErrorCode::StaleEpoch | ErrorCode::RestoreSuperseded => Code::Aborted,
         ErrorCode::EventsExpired | ErrorCode::EventsAhead => Code::OutOfRange,
@@ -73,9 +73,7 @@ fn reason(code: ErrorCode) -> String {
 pub(super) fn for_operators(error: &ServiceError) -> Status {
     let code = code_of(error);
     let mut details = ErrorDetails::new();
-    if let Some(next_step) = code.kind().next_step {
-        details.add_help_link(next_step, "");
-    }
+    details.add_help_link(code.kind().next_step, "");
     if let Some(seconds) = error.retry_after_seconds {
         details.set_retry_info(Some(Duration::from_secs(seconds)));
     }
@@ -136,48 +134,6 @@ fn snake_case(field: &str) -> String {
 mod tests {
     use super::*;
     use libra_service::{Allowed, Limit};
-
-    const HEAD: &str = "\
-# Errors
-
-Every refusal of a coordinator has a code. REST sends it as `code` of the problem document, with the
-HTTP status. The gRPC ports send it in capitals as the `reason` of `google.rpc.ErrorInfo`, with the gRPC
-status. Spark Connect and Flight SQL answer UNAVAILABLE in place of RESOURCE_EXHAUSTED, because drivers repeat
-a call only then; `share-reached` stays RESOURCE_EXHAUSTED. The operators' service also sends what to do
-(`google.rpc.Help`), which `libra admin` prints.
-
-| Code | HTTP | gRPC | What it means | What to do |
-|---|---|---|---|---|
-";
-
-    /// The page of errors is rendered from the table of codes, so that both always agree.
-    #[test]
-    fn the_page_of_errors_has_every_code() {
-        let mut page = HEAD.to_owned();
-        for code in ErrorCode::ALL.iter().copied() {
-            let kind = code.kind();
-            page.push_str(&format!(
-                "| `{}` | {} | {:?} | {} | {} |\n",
-                kind.name,
-                kind.status,
-                status_code(code),
-                kind.title,
-                kind.next_step.unwrap_or_default()
-            ));
-        }
-        let file = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../../deploy/docs/errors.md"
-        );
-        if std::fs::read_to_string(file).unwrap_or_default() != page {
-            let rendered = std::env::temp_dir().join("libra-errors.md");
-            std::fs::write(&rendered, page).unwrap();
-            panic!(
-                "deploy/docs/errors.md is not what the table renders: {}",
-                rendered.display()
-            );
-        }
-    }
 
     #[test]
     fn an_error_has_the_same_status_on_all_ports_unless_drivers_should_repeat_the_call() {

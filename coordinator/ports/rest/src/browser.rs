@@ -114,8 +114,8 @@ pub(crate) fn check_page_user(
 
 fn foreign(header: &str, value: &str, allowed: &str) -> Problem {
     let detail = format!(
-        "the header `{header}` does not say that a page of this server sends the request; \
-         programs need the header `Authorization: Bearer <token>`"
+        "the header `{header}` does not show that this is a same-origin request; programs need the header \
+         `Authorization: Bearer <token>`"
     );
     let error = FieldError::new(header, value, allowed);
     Problem::new(ErrorCode::Forbidden, detail).with_errors(vec![error])

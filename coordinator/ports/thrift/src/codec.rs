@@ -155,7 +155,7 @@ pub fn read_frame<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], ParseError> {
 pub fn read_sasl<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], ParseError> {
     // Clients disagree on the other statuses.
     if matches!(input.try_get_u8()?, 3 | 4) {
-        return Err(ParseError::Invalid("the client has given up its login"));
+        return Err(ParseError::Invalid("the client aborted the login"));
     }
     read_frame(input)
 }

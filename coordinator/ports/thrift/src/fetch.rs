@@ -223,7 +223,7 @@ fn new_log_lines(call: &Call<'_>, session: &Session, statement: &StatementSnapsh
     lines.extend(
         record
             .reused_from()
-            .map(|_| format!("{job} got the result of an equal query")),
+            .map(|_| format!("{job} reused the result of an identical query")),
     );
     let age_ms = record.reuse.as_ref().and_then(|it| it.age_ms);
     lines.extend(age_ms.map(|ms| format!("The result is {} s old", ms / 1_000)));

@@ -53,12 +53,15 @@ pub fn read_choice<'a>(
     offered: &[Protection],
 ) -> Result<Choice<'a>, ServiceError> {
     let [chosen, a, b, c, name @ ..] = message else {
-        return Err(invalid_request("its choice of a protection is too short"));
+        return Err(invalid_request(
+            "its SASL quality-of-protection message is too short",
+        ));
     };
     let Some(&protection) = offered.iter().find(|it| bit(**it) == *chosen) else {
         let labels: Vec<_> = offered.iter().map(|it| it.label()).collect();
         let message = format!(
-            "the client has chosen a protection that this node does not offer; allowed: {} (libra.security.kerberos.protection)",
+            "the client chose a quality of protection that this node does not offer; allowed: {} \
+             (libra.security.kerberos.protection)",
             labels.join(" or ")
         );
         return Err(ServiceError::new(ErrorCode::Unauthenticated, message));

@@ -30,7 +30,7 @@ const RENAMED: [(&str, &str); 2] = [
 /// The entries of a map of settings. A setting that cannot be read is not left out, because it may name the user.
 pub(crate) fn entries<'a>(map: &Value<'a>) -> Result<Vec<(&'a str, &'a str)>, ServiceError> {
     map.entries()
-        .ok_or_else(|| invalid_request("one of its settings is no text in UTF-8"))
+        .ok_or_else(|| invalid_request("one of its settings is not valid UTF-8 text"))
 }
 
 fn renamed(key: &str) -> Option<&'static str> {

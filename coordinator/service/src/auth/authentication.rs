@@ -155,14 +155,14 @@ impl AuthService {
         let Some((name, password)) = login.as_ref().filter(|_| !is_token && !is_bootstrap) else {
             // This node may only be behind. The client should try another one.
             if self.core.leader().is_none() {
-                let message = "this node knows no leader, and its own copy of the registry does not accept the token";
+                let message = "this node knows no leader, and cannot verify the token with its own copy of the registry";
                 return Err(ServiceError::new(ErrorCode::NoLeader, message));
             }
             return Err(refused("the token is not valid"));
         };
         if !self.accepts_passwords() {
             return Err(refused(
-                "Libra knows no passwords: send a token as the password",
+                "password login is not enabled: send a token as the password",
             ));
         }
         let address = address.map(|address| address.ip());
@@ -181,7 +181,7 @@ impl AuthService {
         claims.groups = groups.unwrap_or_default();
         let identity = self.external_identity(GroupSource::Ldap, claims, &credential, 0);
         let mut identity = identity.ok_or_else(|| {
-            refused("Libra uses this name itself: give the principal another in libra.security.kerberos.names")
+            refused("this user name is reserved: map the principal to another in libra.security.kerberos.names")
         })?;
         identity.external.take_if(|_| !is_in_directory);
         Ok(identity)
@@ -401,10 +401,7 @@ impl AuthService {
     fn identity(&self, claims: Claims, hash: &[u8], leeway_ms: u64) -> Option<Identity> {
         if is_built_in_user(&claims.user) {
             let user = claims.user;
-            tracing::warn!(
-                user,
-                "a credential is refused: its user is one of Libra itself"
-            );
+            tracing::warn!(user, "a credential was refused: its user name is reserved");
             return None;
         }
         self.identity_of_any(claims, hash, leeway_ms)

@@ -159,10 +159,7 @@ impl Passwords {
         let user = name.trim().to_ascii_lowercase();
         if let Err(error) = user.parse::<UserName>() {
             // Without the name, because it may be a password in the wrong field.
-            let message = format!(
-                "Libra has no users with such a name; allowed: {}",
-                error.allowed
-            );
+            let message = format!("the user name is not valid; allowed: {}", error.allowed);
             return Err(ServiceError::new(ErrorCode::Unauthenticated, message));
         }
         // For a directory, a login with an empty password is an anonymous one, and may succeed.

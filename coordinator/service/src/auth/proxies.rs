@@ -266,7 +266,7 @@ impl AuthService {
                 || is_built_in_user(user)
             {
                 return Err(refusal(
-                    "a proxy never acts for an administrator, or for a user of Libra itself",
+                    "a proxy never acts for an administrator, or for a built-in user of Libra",
                 ));
             }
         }

@@ -196,8 +196,8 @@ impl RightsService {
             .all(|it| self.may_manage(caller, &it.grant, &owners))
         {
             return Err(forbidden(format!(
-                "`{}` is not an admin, and cannot use the right OWN on this object. If no shared Spark server tells \
-                 who owns a table, its owner must use the SQL statements GRANT and REVOKE",
+                "`{}` is not an admin, and cannot use the right OWN on this object. If no shared Spark server can \
+                 report a table's owner, the owner must use the SQL statements GRANT and REVOKE",
                 caller.user()
             )));
         }

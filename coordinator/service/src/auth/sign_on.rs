@@ -189,7 +189,7 @@ impl AuthService {
             .identity()
             .filter(|it| it.proxy.is_none() && it.token_id.is_empty());
         let identity = identity
-            .ok_or_else(|| forbidden("only a user's own login gives a token".to_owned()))?;
+            .ok_or_else(|| forbidden("only a user's own login can get a token".to_owned()))?;
         self.check_logins(identity.user.as_str())?;
         let left_ms = match identity.expires_at_ms {
             0 => u64::MAX,
@@ -287,7 +287,7 @@ fn refused(why: &str) -> ServiceError {
 }
 
 fn no_provider(error: String) -> ServiceError {
-    tracing::warn!(error, "the identity provider does not answer as it should");
+    tracing::warn!(error, "the identity provider request failed");
     let message = "the identity provider does not answer: try again later";
     ServiceError::new(ErrorCode::NoIdentityProvider, message)
 }

@@ -339,7 +339,7 @@ impl BatchService {
             log_nodes,
             usage: report.usage.map(|it| batch.with_earlier_usage(it.into())),
             // The driver sends this report only when no process of the program is left.
-            proof_of_death: "its driver has seen the end".to_owned(),
+            proof_of_death: "its driver reported the exit".to_owned(),
         });
         match self.core.try_propose(caller, end).await? {
             Ok(_) => Ok(self.unwanted()),
@@ -481,7 +481,7 @@ fn error_of(report: &BatchDriverReport) -> Option<StatementError> {
         Some(code) => format!("the program ended with exit code {code}"),
         None => {
             class = ErrorClass::OutcomeUnknown;
-            "nobody has seen how the program ended".to_owned()
+            "the exit status of the program is unknown".to_owned()
         }
     };
     let message = if text.is_empty() {

@@ -56,7 +56,7 @@ impl BatchService {
     ) -> Result<LogStream, ServiceError> {
         let found = self.batch_record(caller, id).await?;
         if !caller.owns(&found.user) {
-            let message = format!("the log of `{id}` is for its user only");
+            let message = format!("only its own user may read the log of `{id}`");
             return Err(forbidden(message));
         }
         if let Some(wrong) = attempt.filter(|it| !(1..=found.attempts).contains(it)) {

@@ -99,8 +99,8 @@ impl BatchService {
         self.find_batch(id).await.map_err(|error| match error.code {
             ErrorCode::BatchNotFound => {
                 let message = format!(
-                    "`{id}` was accepted with this Idempotency-Key and has ended. It is not run again, and no longer \
-                     in the history"
+                    "`{id}` was accepted with this Idempotency-Key and has ended. It is no longer in the history, and \
+                     is not run again"
                 );
                 ServiceError::new(ErrorCode::ResultExpired, message)
             }
@@ -215,5 +215,5 @@ fn unknown_file(request: &SubmitBatchRequest, name: &str) -> ServiceError {
 }
 
 fn no_batch() -> ServiceError {
-    ServiceError::internal("the registry accepted a batch, but returned something else")
+    ServiceError::internal("the registry accepted a batch, but its reply is unexpected")
 }

@@ -223,7 +223,7 @@ impl ClusterService {
         self.core.catch_up(caller).await?;
         if self.registered(node)? == NodeState::Down {
             let message =
-                format!("node {node} is DOWN: it comes back by itself when it is started");
+                format!("node {node} is DOWN: it rejoins automatically when it is started");
             let error = ServiceError::new(ErrorCode::NodeNotUp, message);
             return Err(error.with("node_id", node));
         }

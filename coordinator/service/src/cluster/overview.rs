@@ -1,8 +1,9 @@
 //! Use case: what runs and waits in the cluster at one moment.
 
-use libra_proto::admin::Totals;
+use libra_proto::admin::{Totals, WaitReason, WaitingFor};
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
+use libra_raft::registry::holds_slot;
 
 use crate::cluster::nodes::totals;
 use crate::{Caller, ClusterService, PoolSnapshot, ServiceError, StatementSnapshot};
@@ -11,32 +12,44 @@ use crate::{Caller, ClusterService, PoolSnapshot, ServiceError, StatementSnapsho
 #[derive(Debug, Clone)]
 pub struct Overview {
     pub totals: Totals,
+    /// Here a started statement that waits, for example for a core, counts in `load.queued` and not in `load.running`.
     pub pools: Vec<PoolSnapshot>,
-    /// The newest running statements that the caller may see.
+    /// One reason for each started statement that waits.
+    pub blocked: Vec<WaitReason>,
     pub running: Vec<StatementSnapshot>,
-    /// The newest queued statements that the caller may see.
-    pub queued: Vec<StatementSnapshot>,
+    pub waiting: Vec<StatementSnapshot>,
 }
 
 impl ClusterService {
-    /// Returns the load of the cluster, with at most `limit` running and `limit` queued statements.
+    /// Returns the load, with the oldest `limit` running and `limit` waiting statements that the caller may see.
     ///
     /// # Errors
     /// When there is no leader.
     pub async fn overview(&self, caller: &Caller, limit: usize) -> Result<Overview, ServiceError> {
         self.core.catch_up(caller).await?;
         Ok(self.core.view(|registry| {
-            let active = registry.newer_than((u64::MAX, JobId(0)));
-            let newest = |state: StatementState| {
-                let wanted = active.iter().copied();
-                let wanted = wanted.filter(|it| it.state() == state && caller.sees(&it.user));
-                self.statements.page(registry, wanted, limit).statements
-            };
+            let started = registry.running_statements().map(AsRef::as_ref);
+            let blocked = self.statements.waiting_for(registry, started);
+            let active = registry.newer_than((u64::MAX, JobId(0))).into_iter().rev();
+            let (waiting, mut running): (Vec<_>, Vec<_>) = active.partition(|it| {
+                it.state() == StatementState::Queued || blocked.contains_key(&JobId(it.job))
+            });
+            running.retain(|it| holds_slot(it));
+            let mut pools = self.pools.pool_snapshots(registry, caller);
+            for PoolSnapshot { record, load, .. } in &mut pools {
+                load.running = running.iter().filter(|it| it.pool == record.name).count() as u64;
+                load.queued = waiting.iter().filter(|it| it.pool == record.name).count() as u64;
+            }
+            let [running, waiting] = [running, waiting].map(|all| {
+                let visible = all.into_iter().filter(|it| caller.sees(&it.user));
+                self.statements.page(registry, visible, limit).statements
+            });
             Overview {
                 totals: totals(registry),
-                pools: self.pools.pool_snapshots(registry, caller),
-                running: newest(StatementState::Running),
-                queued: newest(StatementState::Queued),
+                pools,
+                blocked: blocked.values().map(WaitingFor::reason).collect(),
+                running,
+                waiting,
             }
         }))
     }

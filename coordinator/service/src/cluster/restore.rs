@@ -102,7 +102,7 @@ impl ActiveRestore<'_> {
         let ours = self.service.core.options.cluster_name.as_str();
         if header.cluster_name != ours && !self.start.other_cluster {
             let message = format!(
-                "the backup is of cluster `{}`, this is `{ours}`",
+                "the backup is from cluster `{}`, not from `{ours}`",
                 header.cluster_name
             );
             let error = ServiceError::new(ErrorCode::OtherCluster, message);

@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use libra_actors::spark::Cores;
-use libra_proto::admin::{Server, ServerGroup};
+use libra_proto::admin::Server;
 use libra_raft::registry::Registry;
 
 use crate::{Caller, ClusterService, ServiceError};
 
-/// A Spark server, with what the overview shows of it.
+/// A Spark server, with its version and cores.
 #[derive(Debug, Clone)]
 pub struct SparkServer {
     pub server: Server,
-    pub group: String,
-    pub slots: u32,
     /// `None` if neither the plug-in nor a session has told it.
     pub version: Option<String>,
     /// As of the last checkup. `None` if the server's plug-in has not told them.
@@ -36,25 +34,20 @@ impl ClusterService {
     pub async fn spark_servers(&self, caller: &Caller) -> Result<Vec<SparkServer>, ServiceError> {
         let groups = self.servers.server_groups(caller).await?;
         let reports = self.checkups.server_reports();
-        let mut all = Vec::new();
-        for ServerGroup { name, servers, .. } in groups {
-            for server in servers {
-                all.extend(self.core.view(|registry| {
-                    let server_name = registry.server(&server.id)?.name();
-                    let report = reports.get(&server_name).cloned().unwrap_or_default();
-                    Some(SparkServer {
-                        group: name.clone(),
-                        slots: registry.slots_of(&server_name),
-                        version: report
-                            .version
-                            .or_else(|| version_of_sessions(registry, &server_name)),
-                        cores: report.cores.filter(|_| !server.unreachable),
-                        server,
-                    })
-                }));
-            }
-        }
-        Ok(all)
+        let with_report = |server: Server| {
+            self.core.view(|registry| {
+                let name = registry.server(&server.id)?.name();
+                let ServerReport { version, cores } =
+                    reports.get(&name).cloned().unwrap_or_default();
+                Some(SparkServer {
+                    version: version.or_else(|| version_of_sessions(registry, &name)),
+                    cores: cores.filter(|_| !server.unreachable),
+                    server,
+                })
+            })
+        };
+        let servers = groups.into_iter().flat_map(|group| group.servers);
+        Ok(servers.filter_map(with_report).collect())
     }
 
     /// Asks the plug-ins of all working servers. The keys are their names.

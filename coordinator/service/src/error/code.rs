@@ -8,14 +8,12 @@ pub struct ErrorKind {
     pub status: u16,
     /// One short sentence, the same for every error with this code.
     pub title: &'static str,
-    /// Advice for operators; `None` if the message says enough.
-    pub next_step: Option<&'static str>,
+    /// What to do about the error. `libra admin` prints it, and `deploy/docs/errors.md` lists it.
+    pub next_step: &'static str,
 }
 
 macro_rules! table {
-    (@next_step) => { None };
-    (@next_step $text:literal) => { Some($text) };
-    ($($(#[$doc:meta])* $code:ident: $name:literal, $status:literal, $title:literal $(, $next_step:literal)?;)+) => {
+    ($($(#[$doc:meta])* $code:ident: $name:literal, $status:literal, $title:literal, $next_step:literal;)+) => {
         /// Why a request has failed. Each API shows the code's [`ErrorKind::name`].
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum ErrorCode {
@@ -31,7 +29,7 @@ macro_rules! table {
                         name: $name,
                         status: $status,
                         title: $title,
-                        next_step: table!(@next_step $($next_step)?),
+                        next_step: $next_step,
                     },)+
                 }
             }
@@ -40,119 +38,130 @@ macro_rules! table {
 }
 
 table! {
-    /// A field, parameter or header has an invalid value.
-    InvalidRequest: "invalid-request", 400, "The request is not valid";
-    /// The credential is missing or not valid.
-    Unauthenticated: "unauthenticated", 401, "A valid credential is needed",
-        "pass a token with --token-file or LIBRA_TOKEN, or run: libra login";
-    Forbidden: "forbidden", 403, "The caller may not do this";
+    InvalidRequest: "invalid-request", 400, "The request is not valid",
+        "correct what the message names, and send the request again";
+    Unauthenticated: "unauthenticated", 401, "Authentication is required",
+        "pass a valid token with --token-file or LIBRA_TOKEN, or run `libra login`";
+    Forbidden: "forbidden", 403, "Permission denied",
+        "ask an administrator for the role, privilege or pool access that this request needs";
     SessionNotFound: "session-not-found", 404, "No such session",
         "`libra admin sessions list` shows the sessions";
     StatementNotFound: "statement-not-found", 404, "No such statement",
         "`libra admin statements list` shows the statements; old ones are deleted (libra.history)";
     BatchNotFound: "batch-not-found", 404, "No such batch",
         "`libra batches list` shows the batches; old ones are deleted (libra.history)";
-    /// Neither Libra nor Spark has the plan of the statement.
-    ProfileNotFound: "profile-not-found", 404, "The statement's plan is not known";
+    ProfileNotFound: "profile-not-found", 404, "No profile is available for the statement",
+        "the message says why. Libra keeps a profile only if its statement ran for at least a second";
     PoolNotFound: "pool-not-found", 404, "No such pool",
         "`libra admin pools list` shows the pools";
     /// There is no server with this name, or it takes no new sessions.
     ServerNotFound: "server-not-found", 404, "No such Spark server",
         "`libra admin servers list` shows the servers, and which of them are drained";
-    MetricNotFound: "metric-not-found", 404, "No such metric";
-    NotFound: "not-found", 404, "No such path";
-    MethodNotAllowed: "method-not-allowed", 405, "The path does not support this method";
-    /// Libra cannot produce any format that the client accepts.
-    NotAcceptable: "not-acceptable", 406, "No acceptable format";
-    /// Another user has logged in with this browser since the page was opened.
-    UserChanged: "user-changed", 409, "Somebody else has logged in";
-    SessionTaken: "session-taken", 409, "The session id is taken";
+    MetricNotFound: "metric-not-found", 404, "No such metric",
+        "/actuator/metrics lists the metrics";
+    NotFound: "not-found", 404, "No such path",
+        "check the path, and that the request goes to the right port";
+    MethodNotAllowed: "method-not-allowed", 405, "The path does not support this method",
+        "use one of the methods in the response header `Allow`";
+    NotAcceptable: "not-acceptable", 406, "The requested format is not available",
+        "request another format; the message says why this one is not available";
+    UserChanged: "user-changed", 409, "Another user has logged in with this browser",
+        "reload the page";
+    SessionTaken: "session-taken", 409, "The session id is taken",
+        "choose another session id";
     SessionClosed: "session-closed", 409, "The session is closed",
-        "the session has already ended";
-    /// The session could not be opened.
+        "open a new session; a closed session accepts no more statements";
     SessionFailed: "session-failed", 409, "The session has failed",
-        "the session has already ended";
-    /// In SHARED mode the only session is `default`.
+        "the session's field `error` has the cause; remove the cause, and open a new session";
     ModeShared: "mode-shared", 409, "The cluster runs in SHARED mode",
-        "in SHARED mode everybody uses one session, which cannot be closed";
-    /// No Spark cluster for batches is configured.
-    NoBatches: "no-batches", 409, "There is no place for batches",
+        "in SHARED mode, use the session `default`, which cannot be closed while all users share it. Named sessions need ISOLATED mode";
+    NoBatches: "no-batches", 409, "No Spark cluster is configured for batches",
         "set libra.batches.master or spark.launch.master, and spark.launch.spark-home";
-    PoolInUse: "pool-in-use", 409, "The pool holds statements",
-        "wait until its statements have ended, or cancel them: libra admin statements cancel --pool";
+    PoolInUse: "pool-in-use", 409, "The pool has queued or running statements",
+        "wait until its statements have ended, or cancel them: `libra admin statements cancel --pool NAME`";
     PoolProtected: "pool-protected", 409, "The pool cannot be deleted",
-        "the pool `default` cannot be removed; it can be changed and paused";
+        "the pool `default` cannot be removed; change or pause it instead";
     /// The Spark server runs the maximum number of streaming queries. The status is not 429, because clients retry
     /// after a 429, and the queries may run forever.
     TooManyStreamingQueries: "too-many-streaming-queries", 409, "Too many streaming queries",
-        "stop one, or raise the setting limits.streaming-queries";
+        "stop a streaming query, or raise libra.limits.streaming-queries";
     /// No such grant exists, and the revocation would not have the effect that its sender expects.
-    NotRevoked: "not-revoked", 409, "The right cannot be revoked this way",
-        "`libra admin rights list --user NAME` shows all grants of a user";
-    PolicyConflict: "policy-conflict", 409, "The change does not fit the policies, or Ranger decides";
-    StatementNotFinished: "statement-not-finished", 409, "The statement has not ended";
-    StatementFailed: "statement-failed", 409, "The statement has no result";
-    BodyTooLarge: "body-too-large", 413, "The body is too long";
-    /// The statement's text is longer than allowed.
-    CodeTooLarge: "code-too-large", 413, "The statement is too long";
-    UriTooLong: "uri-too-long", 414, "The URI is too long";
-    /// The header Content-Type does not say that the body is JSON.
-    UnsupportedMediaType: "unsupported-media-type", 415, "The body must be JSON";
-    /// The Idempotency-Key was used before with another body.
-    IdempotencyMismatch: "idempotency-mismatch", 422, "The Idempotency-Key was used with another body";
-    TooManySessions: "too-many-sessions", 429, "Too many sessions";
-    QueueFull: "queue-full", 429, "The pool's queue is full";
-    /// The texts of all queued statements have reached their maximum size.
-    QueuedBytes: "queued-bytes", 429, "Too much statement text is queued";
-    /// The session or the user has the maximum number of queued and running statements.
-    TooManyStatements: "too-many-statements", 429, "Too many statements have not ended";
-    /// The files that users have uploaded for batches have reached their maximum size.
-    TooManyFileBytes: "too-many-file-bytes", 429, "Too many uploaded files",
-        "raise batches.upload-bytes; files that no batch uses are deleted after history.days";
-    /// The node handles the maximum number of concurrent requests.
-    TooManyRequests: "too-many-requests", 429, "Too many requests at once";
-    TooManyStreams: "too-many-streams", 429, "Too many open streams";
+    NotRevoked: "not-revoked", 409, "The revocation would not remove the privilege",
+        "revoke the grant that the message names; `libra admin rights list --user NAME` shows all grants of a user";
+    PolicyConflict: "policy-conflict", 409, "The change conflicts with a policy or with Ranger",
+        "follow the message; SHOW POLICIES lists the policies. With Ranger, manage table privileges and policies there";
+    StatementNotFinished: "statement-not-finished", 409, "The statement has not ended",
+        "poll the statement until it has ended, then request its result again";
+    StatementFailed: "statement-failed", 409, "The statement has no result",
+        "the statement has failed or was cancelled: read its `error`, and check `written` before you repeat a write";
+    BodyTooLarge: "body-too-large", 413, "The body is too long",
+        "send a smaller request, or raise libra.limits.body-bytes";
+    CodeTooLarge: "code-too-large", 413, "The statement is too long",
+        "shorten or split the statement, or raise libra.limits.code-bytes";
+    UriTooLong: "uri-too-long", 414, "The URI is too long",
+        "shorten the path and the query to 8 KiB; this limit is fixed";
+    UnsupportedMediaType: "unsupported-media-type", 415, "The body must be JSON",
+        "send uncompressed JSON, with the header `Content-Type: application/json`";
+    IdempotencyMismatch: "idempotency-mismatch", 422, "The Idempotency-Key was used with another body",
+        "use a new key for a new request; a retry must have the same body";
+    TooManySessions: "too-many-sessions", 429, "Too many sessions",
+        "close unused sessions, or raise the limit: libra.session.max-sessions or libra.limits.client-sessions";
+    QueueFull: "queue-full", 429, "The pool's queue is full",
+        "retry later, use another pool, or raise libra.scheduler.max-queued; `libra admin pools list` shows whether the pool is paused";
+    QueuedBytes: "queued-bytes", 429, "Too much statement text is queued",
+        "retry when queued statements have started, or raise libra.limits.queued-bytes";
+    TooManyStatements: "too-many-statements", 429, "Too many queued and running statements",
+        "wait for statements or cancel some, or raise libra.limits.statements-per-session or statements-per-user";
+    TooManyFileBytes: "too-many-file-bytes", 429, "The uploaded files have reached their size limit",
+        "raise libra.batches.upload-bytes; files that no batch uses are deleted after libra.history.days";
+    TooManyRequests: "too-many-requests", 429, "Too many concurrent requests",
+        "retry later or on another node, or raise the limit that the message names";
+    TooManyStreams: "too-many-streams", 429, "Too many open streams",
+        "close event streams and downloads, use another node, or raise libra.limits.open-streams";
     /// The user has used up their share of a limit. Other users are not affected.
     ShareReached: "share-reached", 429, "Your share of a limit is reached",
-        "end some of your own requests, sessions or statements, or raise limits.user-share";
-    HeadersTooLarge: "headers-too-large", 431, "The headers are too long";
-    Internal: "internal", 500, "Internal error";
-    NotImplemented: "not-implemented", 501, "Not in this version";
+        "end some of your own requests, sessions or statements, or raise the per-user quota libra.limits.user-share";
+    HeadersTooLarge: "headers-too-large", 431, "The headers are too long",
+        "send smaller headers, or raise libra.limits.header-bytes";
+    Internal: "internal", 500, "Internal error",
+        "the log of that coordinator has details; please report them as a bug. Before you repeat a change, check whether it took effect";
+    NotImplemented: "not-implemented", 501, "The call is not supported",
+        "start Spark with Libra's plug-in: the metadata calls of Thrift clients need it";
     /// No leader is known, or no majority answers.
     NoLeader: "no-leader", 503, "No leader",
-        "an election may be in progress: try again in a second. If this does not help, a majority of voters may be down: see libra admin doctor";
+        "an election may be in progress: try again in a second. If this does not help, a majority of voters may be down: run `libra admin doctor`";
     Draining: "draining", 503, "The node is shutting down",
-        "that node is shutting down or draining: use another one with --endpoint";
+        "send the request to another node; `libra admin` selects it with --endpoint";
     DiskFull: "disk-full", 503, "The disk is full",
-        "free some space on that node's disk, or use another node with --endpoint";
-    /// The registry knows the file or the log, but no stored copy can be read now.
-    FileUnavailable: "file-unavailable", 503, "The file cannot be read now";
-    /// The registry knows the result, but no stored copy can be read now.
-    ResultUnavailable: "result-unavailable", 503, "The result cannot be read now";
-    /// The registry knows the result, but no node has a copy any more.
-    ResultLost: "result-lost", 409, "The stored result is lost";
+        "free some space on that node's disk, or send the request to another node";
+    FileUnavailable: "file-unavailable", 503, "The file or log is unavailable",
+        "retry later; `libra admin doctor` shows nodes that are down and disks that are full. Upload a lost file again";
+    ResultUnavailable: "result-unavailable", 503, "The result is temporarily unavailable",
+        "request the result again, without repeating the statement; `libra admin nodes list` shows whether a node is down";
+    ResultLost: "result-lost", 409, "The stored result is lost",
+        "no node has a copy: run a query again, but do not repeat a write. A higher libra.results.replicas survives more failures";
     /// The statement is only in the history, which stores no rows.
-    ResultExpired: "result-expired", 410, "The result is no longer kept";
+    ResultExpired: "result-expired", 410, "The result is no longer kept",
+        "run a query again, but do not repeat a write that has succeeded. The message names the setting that limits retention";
     /// The client's session is not open yet. A Spark Connect client should try again.
-    SessionStarting: "session-starting", 503, "The session is starting";
-    /// Libra has no copy of the result, because a client has read the result directly from Spark.
-    ResultNotKept: "result-not-kept", 409, "The client has read the result itself";
-    NoIdentityProvider: "no-identity-provider", 503, "The identity provider does not answer",
-        "the log of that node says why; a token can be used meanwhile";
-    NoServer: "no-server", 503, "No Spark server takes new sessions",
+    SessionStarting: "session-starting", 503, "The session is starting",
+        "retry in a moment; if the session does not open, check its Spark server with `libra admin servers list`";
+    ResultNotKept: "result-not-kept", 409, "The result was streamed to its client and not stored",
+        "run the query again. To read a result more than once, submit the query over REST, within libra.results.max-rows and max-bytes";
+    NoIdentityProvider: "no-identity-provider", 503, "The identity provider is unavailable",
+        "the log of that node has the cause; tokens that Libra has issued keep working";
+    NoServer: "no-server", 503, "No Spark server accepts new sessions",
         "`libra admin servers list` shows the servers, and which of them are drained";
-    /// The Spark server accepts connections, but runs nothing.
     SparkStopped: "spark-stopped", 409, "Spark has stopped",
-        "restart that Spark Connect server: its process is there, but its SparkContext is not";
+        "restart that Spark Connect server: its process is running, but its SparkContext has stopped";
     /// The Spark server answers, but Libra cannot open sessions there.
     SparkUnusable: "spark-unusable", 409, "Libra cannot use the Spark server",
-        "`libra admin doctor` names the problem and the cure";
-    /// The request did not finish before its deadline.
-    DeadlineExceeded: "deadline-exceeded", 504, "The request took too long";
+        "`libra admin doctor` names the problem and how to fix it";
+    DeadlineExceeded: "deadline-exceeded", 504, "The request timed out",
+        "retry, or allow more time (--timeout, libra.limits.request-seconds). A change over REST may still take effect: repeat it with the same Idempotency-Key";
 
     // Errors of the operators' API only:
 
-    /// The file is not a backup, or is incomplete.
     MalformedBackup: "malformed-backup", 400, "The backup cannot be restored",
         "make a new backup; this file cannot be restored";
     TokenNotFound: "token-not-found", 404, "No such token",
@@ -162,78 +171,65 @@ table! {
     GroupNotFound: "group-not-found", 404, "No such group",
         "`libra admin groups list` shows the groups";
     UserDisabled: "user-disabled", 403, "The user is disabled",
-        "an administrator can change that: libra admin users enable NAME";
-    ExternalGroup: "external-group", 409, "Libra does not keep this membership",
-        "`libra admin users disable NAME` locks a user out at once";
+        "an administrator can run `libra admin users enable NAME`";
+    ExternalGroup: "external-group", 409, "The group membership is managed outside Libra",
+        "remove the user from the group in the identity provider, LDAP or the certificate; `libra admin users disable NAME` locks a user out at once";
     OwnAccount: "own-account", 409, "Administrators cannot lock themselves out",
-        "another administrator must do it";
-    /// No node with this id is registered.
+        "ask another administrator to make the change";
     NodeNotFound: "node-not-found", 404, "No such node",
         "`libra admin nodes list` shows the nodes";
-    /// This change of the cluster's members is not possible.
-    MembershipRefused: "membership-refused", 409, "The cluster cannot change so",
+    MembershipRefused: "membership-refused", 409, "The membership change is not possible",
         "`libra admin nodes list` shows ids and addresses in use; a new node needs an empty data directory and an id that was never used";
-    /// Without this node the cluster would have no voter.
     LastVoter: "last-voter", 409, "The node is the last voter",
-        "add another node and give it a vote first: libra admin nodes add, promote";
-    /// No other node can take over the sessions or the leadership of this one.
+        "first add another voter: `libra admin nodes add`, then `libra admin nodes promote`";
     NoOtherNode: "no-other-node", 409, "No other node is up",
-        "start another node first, or undrain one: libra admin nodes list shows their state";
+        "start another node first, or undrain one; `libra admin nodes list` shows their state";
     NodeNotUp: "node-not-up", 409, "The node is not up",
-        "choose a node that is up (libra admin nodes list). To bring back one that is down, start it";
-    /// The node cannot reach the session's Spark server.
-    ServerUnreachable: "server-unreachable", 409, "The node does not reach Spark",
-        "choose a node that can reach the session's Spark server: libra admin doctor shows which cannot";
-    ServerInUse: "server-in-use", 409, "Sessions live on the server",
-        "close its sessions first (libra admin sessions list --spark), or add --force";
-    /// The cluster needs at least one server.
+        "start the node, or choose one that is up; `libra admin nodes list` shows their state";
+    ServerUnreachable: "server-unreachable", 409, "The node cannot reach Spark",
+        "choose a node that can reach the session's Spark server; `libra admin doctor` shows which nodes cannot";
+    ServerInUse: "server-in-use", 409, "The server has live sessions",
+        "close its sessions first (`libra admin sessions list --spark SERVER`), or add --force";
     LastServer: "last-server", 409, "The server is the last one",
-        "add another server first: libra admin servers add";
+        "add another server first: `libra admin servers add`";
     ServerGroupNotFound: "server-group-not-found", 404, "No such server group",
-        "libra admin server-groups list shows the groups";
+        "`libra admin server-groups list` shows the groups";
     ServerGroupInUse: "server-group-in-use", 409, "The server group is in use",
-        "give its pools another group (libra admin pools set NAME --server-group default), and let its statements end";
+        "give its pools another group (`libra admin pools set NAME --server-group default`), and let its statements end";
     /// Only for an exclusive group. In other groups, statements wait.
-    ServerGroupFull: "server-group-full", 429, "The server group has all its servers",
-        "close a session, or raise the limit: libra admin server-groups set NAME --max N";
+    ServerGroupFull: "server-group-full", 429, "The server group is at its maximum size",
+        "close a session, or raise the limit: `libra admin server-groups set NAME --max N`";
     OtherServerGroup: "other-server-group", 400, "The pool belongs to another server group",
         "open another session for this pool: a session stays in the server group of its first pool";
-    /// Without this token nobody could administer the cluster.
-    LastAdmin: "last-admin", 409, "It is the last way in for administrators",
-        "create another token first: libra admin tokens create --user NAME --role admin";
-    /// A backup can only be restored into a new cluster.
+    LastAdmin: "last-admin", 409, "The token is the last credential of administrators",
+        "create another token first: `libra admin tokens create --user NAME --role admin`";
     NotFresh: "not-fresh", 409, "The cluster is in use",
         "restore into a new cluster: stop the nodes, give them empty data directories, start them again, and restore before anything is submitted";
-    /// The backup has the name of another cluster.
-    OtherCluster: "other-cluster", 409, "The backup is of another cluster",
+    OtherCluster: "other-cluster", 409, "The backup is from another cluster",
         "add --other-cluster to restore it into this cluster anyway";
-    /// The cluster's feature level is too low for the request.
     FeatureLevel: "feature-level", 409, "The feature level is too low",
-        "update all nodes of this cluster; `libra admin nodes list` shows their versions";
-    /// The node cannot write a snapshot now.
-    NoSnapshot: "no-snapshot", 409, "No snapshot was written";
+        "upgrade all nodes of this cluster; `libra admin nodes list` shows their versions";
+    NoSnapshot: "no-snapshot", 409, "No snapshot was written",
+        "free some space on that node's disk, and run the command again";
     /// The session has moved since the caller read its epoch.
     StaleEpoch: "stale-epoch", 409, "The session has moved",
-        "the session has moved in the meantime: check where it is, and try again";
+        "check the session's node and epoch with `libra admin sessions show`, and try again";
     RestoreSuperseded: "restore-superseded", 409, "Another restore has started",
         "wait until the other restore has ended";
-    /// The events after the requested position were deleted.
     EventsExpired: "events-expired", 409, "The events are deleted",
-        "start with --from oldest: earlier events are deleted";
-    /// The requested position is beyond the newest event.
-    EventsAhead: "events-ahead", 409, "No such position",
-        "this position does not exist yet; it may be from another cluster: use --from oldest";
+        "start with --from oldest, the first event that is still kept";
+    EventsAhead: "events-ahead", 409, "The event position does not exist",
+        "the position may be from another cluster: use --from oldest";
     /// Events were deleted before the reader received them.
     ReaderTooSlow: "reader-too-slow", 429, "The reader is too slow",
         "run the command again with --from and the last position that it printed";
-    /// The node that should handle the call does not answer.
-    NodeUnreachable: "node-unreachable", 503, "The node does not answer",
+    NodeUnreachable: "node-unreachable", 503, "The node is unreachable",
         "`libra admin doctor` shows which nodes can be reached, from here and from each other";
     /// The node's copy of the registry has stopped.
     Stopped: "stopped", 503, "The node has stopped",
-        "that node is shutting down or draining: use another one with --endpoint";
-    /// The change may have taken effect, or may still do so.
-    OutcomeUnknown: "outcome-unknown", 504, "It may have been done";
+        "send the request to another node; `libra admin` selects it with --endpoint";
+    OutcomeUnknown: "outcome-unknown", 504, "The outcome is unknown",
+        "the change may still take effect: check the state first, or repeat the request with the same Idempotency-Key. Commands of `libra admin` are safe to repeat";
 }
 
 #[cfg(test)]

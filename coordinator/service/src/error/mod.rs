@@ -276,7 +276,7 @@ impl ServiceError {
             "you have reached your share of {setting}: {share} of {value}{}",
             next.unwrap_or_default()
         );
-        let allowed = "end some of your own, or raise libra.limits.user-share";
+        let allowed = "reduce your usage, or raise libra.limits.user-share";
         Self {
             limit: Some(limit),
             retry_after_seconds,

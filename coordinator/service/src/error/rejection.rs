@@ -81,7 +81,7 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
             ServiceError::new(ErrorCode::FeatureLevel, message).with("level", present)
         }
         RejectionCode::UnknownServer => {
-            let message = format!("there is no server `{subject}` that takes sessions");
+            let message = format!("there is no server `{subject}` that accepts sessions");
             ServiceError::new(ErrorCode::ServerNotFound, message).with("server", subject)
         }
         RejectionCode::ServerInUse => {
@@ -98,7 +98,7 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
         RejectionCode::ServerGroupInUse => {
             let message = match rejection.allowed.join(", ").as_str() {
                 "" => format!("the server group `{subject}` still has statements"),
-                pools => format!("these pools name the server group `{subject}`: {pools}"),
+                pools => format!("these pools use the server group `{subject}`: {pools}"),
             };
             ServiceError::new(ErrorCode::ServerGroupInUse, message)
         }

@@ -159,7 +159,7 @@ impl ResultService {
             return Err(ServiceError::new(ErrorCode::StatementNotFinished, message));
         }
         if found.record.forwarded.is_some() && state == StatementState::Succeeded {
-            let message = format!("a Spark Connect client has read the result of `{job}` itself");
+            let message = format!("the result of `{job}` went directly to a Spark Connect client");
             return Err(ServiceError::new(ErrorCode::ResultNotKept, message));
         }
         if !found.has_result() {

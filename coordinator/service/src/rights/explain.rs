@@ -14,7 +14,7 @@ use crate::caller::forbidden;
 use crate::{Caller, RightsService, ServiceError};
 
 const NO_OWNERS: &str =
-    "No Spark server tells the owners now, so rights by ownership are missing here";
+    "No Spark server can report owners now, so rights by ownership are missing here";
 
 /// A question about the rights of one user.
 #[derive(Debug, Clone, Copy, Default)]
@@ -77,7 +77,7 @@ impl RightsService {
                 .is_some_and(|it| self.may_manage(caller, it, &owners))
         {
             return Err(forbidden(format!(
-                "`{}` may not see the rights of `{user}`. Admins and viewers may, and owners for their object",
+                "`{}` may not see the rights of `{user}`. Only admins, viewers and the object's owners may",
                 caller.user()
             )));
         }
@@ -225,7 +225,7 @@ impl RightsService {
         let (mut owned, mut warnings) = (Vec::new(), self.unreached_catalogs(&servers));
         for answer in answers {
             let Ok(Some(answer)) = answer else {
-                warnings.push("A Spark server has not searched its catalogs in time".to_owned());
+                warnings.push("A catalog search on a Spark server timed out".to_owned());
                 continue;
             };
             owned.extend(answer.objects.iter().filter_map(GrantMessage::to_grant));

@@ -89,7 +89,7 @@ impl RightsService {
             .await?;
         } else {
             let kept = format!(
-                "{from} also keeps the grants of OWN until all is handed over, because views may need them"
+                "{from} also keeps the grants of OWN until the hand-over is complete, because views may need them"
             );
             outcome.failures.push(kept);
         }
@@ -125,7 +125,7 @@ impl RightsService {
             Ok(_) => {
                 outcome.objects.extend(written);
                 outcome.warnings.push(format!(
-                    "The policies now read other tables with the rights of {to}. If {to} lacks one, those whom the policy binds are refused"
+                    "The policies now read other tables with the rights of {to}. If {to} lacks a right, affected users are denied access"
                 ));
             }
             Err(error) => outcome

@@ -45,7 +45,7 @@ impl RightsService {
             if !caller.sees(user) && !object.is_some_and(|it| self.may_manage(caller, &it, &owners))
             {
                 return Err(forbidden(format!(
-                    "`{}` may not see which policies bind `{user}`. Admins and viewers may, and owners for their table",
+                    "`{}` may not see which policies apply to `{user}`. Only admins, viewers and the table's owners may",
                     caller.user()
                 )));
             }
@@ -152,7 +152,7 @@ impl RightsService {
                 .all(|to| policy.except.iter().any(|it| it == to || it == EVERYONE))
             {
                 warnings.push(
-                    "The policy binds nobody, because EXCEPT takes all away that TO names."
+                    "The policy applies to nobody, because EXCEPT excludes everyone listed in TO."
                         .to_owned(),
                 );
             }
@@ -167,7 +167,7 @@ impl RightsService {
         if !self.core.change(caller, change).await? {
             warnings.push(match action.is_drop() {
                 true => format!("There is no policy {label}. There was nothing to drop."),
-                false => format!("The policy {label} was the same already. Nothing was changed."),
+                false => format!("The policy {label} is already identical. Nothing was changed."),
             });
         }
         Ok(warnings)

@@ -114,7 +114,7 @@ impl RightsService {
         let former = admins_before.iter().filter(|it| !admins_now.contains(it));
         let warning = |user: &String| {
             format!(
-                "{user} is no administrator any more. Views that {user} owns now fail for their readers, unless {user} has grants \
+                "{user} is no longer an administrator. Views that {user} owns now fail for their readers, unless {user} has grants \
                  on their tables. Read each view's query, and run ALTER VIEW … OWNER TO. The console's page of {user} lists them."
             )
         };
@@ -144,7 +144,7 @@ impl Leaver {
             PromiseState::Limited
         };
         let reason = format!(
-            "{user} is no administrator any more, and still owns {named}. They fail unless {user} has grants on their tables"
+            "{user} is no longer an administrator, and still owns {named}. They fail unless {user} has grants on their tables"
         );
         let cure = format!(
             "{hand_over}. It refuses a view that fails: read its query, and run ALTER VIEW … OWNER TO"

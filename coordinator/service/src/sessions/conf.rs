@@ -188,7 +188,7 @@ fn refusal(key: &str, launch: Option<&Launch>) -> Option<String> {
         launch.refusal(key)?
     } else if let Some(plain) = key.strip_prefix(HADOOP_PREFIX) {
         format!(
-            "`{plain}`: Spark reads a key with `{HADOOP_PREFIX}` only when it starts, a session has it without"
+            "`{plain}`: Spark reads keys with `{HADOOP_PREFIX}` only at startup, so omit the prefix in a session"
         )
     } else if is_fixed_conf(key) {
         "no value, because Spark sets this key for the whole server, not for a session".to_owned()

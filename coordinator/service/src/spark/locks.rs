@@ -337,7 +337,7 @@ pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
         None => String::new(),
         Some((owner, _)) if owner.death.is_some() => {
             format!(
-                "{} has died in a commit. Its lock ends when the outcome is known",
+                "{} died during a commit. Its lock is released when the outcome is known",
                 owner.server
             )
         }

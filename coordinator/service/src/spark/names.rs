@@ -20,10 +20,6 @@ use crate::{Caller, ErrorCode, ServiceError, SessionService};
 /// catalog is slow.
 pub(crate) const MAX_CONCURRENT_QUERIES: usize = 4;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Index of the column that contains the table's name, in the answer to `SHOW TABLES`.
-const TABLE_NAME: usize = 1;
-/// Index of the column that contains the column's name, in the answer to `DESCRIBE TABLE`.
-const COLUMN_NAME: usize = 0;
 /// Maximum number of names in an answer. A longer list does not help with completion.
 const MAX_NAMES: usize = 5_000;
 
@@ -37,34 +33,32 @@ pub enum NameQuery {
     /// The contents of the object at this path, which starts with the catalog. A catalog contains schemas, a schema
     /// contains tables and views, and a table contains columns. An empty path lists the catalogs.
     In(Vec<String>),
+    /// The views of the schema at this path, and temporary views.
+    Views(Vec<String>),
 }
 
 impl NameQuery {
-    /// Returns the SQL statement, and the index of the result column that contains the names.
-    fn to_sql(&self) -> (String, usize) {
+    /// Returns the SQL statement, and the indexes of the result columns with the names and with their details.
+    fn to_sql(&self) -> (String, [usize; 2]) {
+        let dotted = |path: &[String]| path.iter().map(|it| quoted(it)).collect::<Vec<_>>();
+        let dotted = |path| dotted(path).join(".");
         match self {
-            Self::Tables => ("SHOW TABLES".to_owned(), TABLE_NAME),
-            Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted(table)), COLUMN_NAME),
-            Self::In(names) => {
-                let name = names
-                    .iter()
-                    .map(|it| quoted(it))
-                    .collect::<Vec<_>>()
-                    .join(".");
-                match names.len() {
-                    0 => ("SHOW CATALOGS".to_owned(), 0),
-                    1 => (format!("SHOW SCHEMAS IN {name}"), 0),
-                    2 => (format!("SHOW TABLES IN {name}"), TABLE_NAME),
-                    _ => (format!("DESCRIBE TABLE {name}"), COLUMN_NAME),
-                }
-            }
+            Self::Tables => ("SHOW TABLES".to_owned(), [1, 0]),
+            Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted(table)), [0, 1]),
+            Self::Views(path) => (format!("SHOW VIEWS IN {}", dotted(path)), [1, 0]),
+            Self::In(path) => match path.len() {
+                0 => ("SHOW CATALOGS".to_owned(), [0, 1]),
+                1 => (format!("SHOW SCHEMAS IN {}", dotted(path)), [0, 1]),
+                2 => (format!("SHOW TABLES IN {}", dotted(path)), [1, 0]),
+                _ => (format!("DESCRIBE TABLE {}", dotted(path)), [0, 1]),
+            },
         }
     }
 }
 
 impl SessionService {
     /// Returns names that a session sees. If the session does not exist yet, returns the names that a new session would
-    /// see.
+    /// see. Each name has a detail: the type of a column, or the schema of a table or view (empty if it is temporary).
     ///
     /// # Errors
     /// When the caller may not run statements in this session, or there is no leader. When Spark does not answer in time,
@@ -74,7 +68,7 @@ impl SessionService {
         caller: &Caller,
         session: &SessionId,
         names: &NameQuery,
-    ) -> Result<Vec<String>, ServiceError> {
+    ) -> Result<Vec<(String, String)>, ServiceError> {
         caller.may_run()?;
         let record = match self.session(caller, session).await {
             Ok(session) => Some(session.record),
@@ -128,21 +122,22 @@ async fn query_names(
     session: &SparkSession,
     user: (&str, &StatementAccess),
     names: &NameQuery,
-) -> Result<Vec<String>, SparkError> {
-    let (sql, column) = names.to_sql();
+) -> Result<Vec<(String, String)>, SparkError> {
+    let (sql, columns) = names.to_sql();
     let (name, access) = user;
     let rows = session.catalog(name, access, &sql, QUERY_TIMEOUT).await?;
-    let names = texts(&rows, column).into_iter();
+    let [names, details] = columns.map(|column| texts(&rows, column).into_iter());
     // The answer to `DESCRIBE TABLE` may have a section about partitions after the columns.
     let names = names.take_while(|name| !name.is_empty() && !name.starts_with('#'));
-    Ok(names.take(MAX_NAMES).collect())
+    let details = details.chain(std::iter::repeat(String::new()));
+    Ok(names.zip(details).take(MAX_NAMES).collect())
 }
 
 async fn query_names_in_new_session(
     client: &Client,
     user: (&str, &StatementAccess),
     names: &NameQuery,
-) -> Result<Vec<String>, SparkError> {
+) -> Result<Vec<(String, String)>, SparkError> {
     let id = Uuid::new_v4().to_string();
     let incarnation = client.open(&id, &BTreeMap::new()).await?;
     let session = client.session(&incarnation);

@@ -22,7 +22,7 @@ impl Core {
             return Ok(());
         }
         let message = format!(
-            "nothing was run, because {server} is from the time before `run-as: user`. An operator can help: give \
+            "nothing was run, because {server} was started before `run-as: user` was set. An operator can help: give \
              its server group the sharing level server-per-user or server-per-session, and close this session"
         );
         Err(ServiceError::new(ErrorCode::ModeShared, message))

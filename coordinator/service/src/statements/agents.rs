@@ -126,7 +126,7 @@ impl StatementService {
         caller.may_run()?;
         if self.core.options().config.mcp != McpMode::Write {
             return Err(forbidden(
-                "agents may only read here. An operator can set libra.mcp to write".to_owned(),
+                "agents have read-only access. An operator can set libra.mcp to write".to_owned(),
             ));
         }
         if self.rights.statement_access(caller).is_reader {

@@ -164,8 +164,8 @@ impl StatementService {
         past.map_err(|error| match error.code {
             ErrorCode::StatementNotFound => {
                 let message = format!(
-                    "`{job}` was accepted with this Idempotency-Key and has ended. It is not run again, and no longer \
-                     in the history"
+                    "`{job}` was accepted with this Idempotency-Key and has ended. It is no longer in the history, and \
+                     is not run again"
                 );
                 ServiceError::new(ErrorCode::ResultExpired, message)
             }
@@ -424,7 +424,7 @@ pub(crate) fn milliseconds(seconds: f64) -> u64 {
 }
 
 fn no_statement() -> ServiceError {
-    ServiceError::internal("the registry accepted a statement, but returned something else")
+    ServiceError::internal("the registry accepted a statement, but its reply is unexpected")
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ impl UserService {
         // After a typing error, the administrator must not believe that the user is out.
         if !is_known && !force && work == UserWork::default() {
             let message = format!(
-                "Libra knows no user `{name}`. The option `force` disables a user who has never been here"
+                "Libra knows no user `{name}`. The option `force` disables a user who has never connected"
             );
             return Err(ServiceError::new(ErrorCode::UserNotFound, message));
         }
@@ -43,8 +43,8 @@ impl UserService {
         outcome.stopped = outcome.changed.then_some(work);
         if !self.rights.admins_among(&[name.to_owned()]).is_empty() {
             outcome.warnings.push(format!(
-                "The views of {name} still have an administrator's rights. Hand them over before that role ends with a token or a \
-                 group: libra admin users hand-over {name} --to USER"
+                "The views of {name} still have an administrator's rights. Hand them over before the user loses the \
+                 token or group that gives this role: libra admin users hand-over {name} --to USER"
             ));
         }
         if !self.auth.requires_authentication() {

@@ -130,7 +130,7 @@ impl UserService {
         if own.is_some_and(|own| {
             self.core.view(|it| self.auth.present_role(it, own, group)) != Role::Admin
         }) {
-            let message = format!("without the group `{group}` you would be no administrator");
+            let message = format!("without the group `{group}` you would not be an administrator");
             return Err(ServiceError::new(ErrorCode::OwnAccount, message));
         }
         let external = self.core.view(|it| external_members(it, &change));
@@ -163,7 +163,7 @@ impl UserService {
             )
         });
         let rest = if outcome.changed {
-            "The memberships that Libra kept itself have ended"
+            "The memberships that Libra manages were removed"
         } else {
             "Nothing was changed"
         };
@@ -241,7 +241,7 @@ impl UserService {
         match source {
             GroupSource::IdentityProvider => format!("a group of the identity provider {}: remove the user there", security.jwt.issuer),
             GroupSource::Ldap => format!("a group in LDAP: remove the user at {}, below {}", security.ldap.url, security.ldap.group_base),
-            GroupSource::Certificate => "an organization (O) in the user's certificate: issue one without it. The old one counts until it expires".to_owned(),
+            GroupSource::Certificate => "an organization (O) in the user's certificate: issue one without it. The old one is valid until it expires".to_owned(),
             GroupSource::Unspecified => "an external group".to_owned(),
         }
     }

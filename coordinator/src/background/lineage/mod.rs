@@ -163,7 +163,7 @@ impl Sender {
             let runs = lineage_runs_of(&self.peers, node, first).await;
             runs.map_err(|error| {
                 tracing::debug!(%node, error, "cannot read the runs of another node");
-                format!("the leader lacks runs that node {node} may have, which does not answer")
+                format!("node {node} does not answer, and may have runs that the leader lacks")
             })
         });
         join_all(calls).await

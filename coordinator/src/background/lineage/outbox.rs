@@ -137,7 +137,7 @@ impl Outbox {
         if let runs @ 1.. = number.saturating_sub(self.read_until) {
             tracing::warn!(
                 runs,
-                "runs have left the history before their lineage was sent"
+                "runs were deleted from the history before their lineage was sent"
             );
             self.losses.insert(number, Loss::Dropped(runs));
             self.read_until = number;

@@ -82,7 +82,7 @@ pub enum BatchFileError {
     #[error("no node has {file}")]
     Nowhere { file: String },
     /// The received bytes are not those of the file.
-    #[error("received other bytes than those of {file}")]
+    #[error("the received bytes do not match {file}")]
     Damaged { file: String },
     /// The new bytes would leave a gap, because this node's log has only `length` bytes.
     #[error("the log has only {length} bytes here")]

@@ -306,7 +306,7 @@ fn open_or_replace(path: &Path) -> Result<Connection, HistoryError> {
     match open(path) {
         Err(HistoryError::Sqlite(error)) if is_damage(&error) => {
             let aside = path.with_extension("damaged");
-            tracing::warn!(%error, aside = %aside.display(), "the history is damaged, and is begun anew");
+            tracing::warn!(%error, aside = %aside.display(), "the history is damaged; starting a new one");
             fs::rename(path, &aside)
                 .map_err(|error| HistoryError::Replace(path.to_owned(), error))?;
             for rest in ["-wal", "-shm"] {

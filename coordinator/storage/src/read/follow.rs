@@ -115,6 +115,6 @@ impl Following {
 
 /// The error for a reader that has already read rows that differ from the final result.
 pub(crate) fn changed(job: JobId) -> ReadError {
-    let cause = "another node took the statement over and wrote other rows".to_owned();
+    let cause = "another node took over the statement and wrote different rows".to_owned();
     ReadError::Damaged { job, cause }
 }

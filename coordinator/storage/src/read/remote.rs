@@ -305,7 +305,7 @@ impl Remote {
             whole.extend_from_slice(&answer.data);
         }
         let nonsense = |what| PeerError::InvalidResponse { node, what };
-        let index = index.ok_or_else(|| nonsense("without the places of the batches"))?;
+        let index = index.ok_or_else(|| nonsense("without the batch index"))?;
         if to == 0 {
             return Ok((index, None));
         }

@@ -108,7 +108,7 @@ impl Copies {
         let peers = self.store.peers();
         let Some((peers, known)) = peers.and_then(|it| Some((it, it.node(node)?))) else {
             tracing::warn!(job_id = %self.job, node_id = node.0,
-                "no copy of the result on this node: it is not known");
+                "cannot copy the result to an unknown node");
             return;
         };
         let (sender, state) = watch::channel(CopyState::default());

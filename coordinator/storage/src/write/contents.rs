@@ -136,7 +136,7 @@ impl Contents {
             None => Decision::Store,
             Some(stored) if stored == schema => Decision::Skip,
             Some(_) => Decision::Refuse {
-                why: "Spark sent another schema than the one stored".to_owned(),
+                why: "Spark sent a schema that differs from the stored one".to_owned(),
             },
         }
     }

@@ -106,7 +106,7 @@ impl Tail {
             } else if until < gives_up_at {
                 return Wait::TimedOut;
             } else {
-                tracing::info!(?limit, "nobody reads the rest of a long result");
+                tracing::info!(?limit, "no client is reading the rest of a large result");
                 return Wait::NoReader;
             }
         }

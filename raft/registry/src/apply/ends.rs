@@ -312,7 +312,7 @@ fn end_of(statement: &StatementRecord, command: &Finish) -> Result<End, Rejectio
         StatementState::Cancelled => {
             let error = command.error.clone().unwrap_or_default();
             let message = if error.message.is_empty() {
-                "Spark cancelled the operation, and nobody had asked for that here".to_owned()
+                "Spark cancelled the operation, although Libra did not request it".to_owned()
             } else {
                 error.message
             };

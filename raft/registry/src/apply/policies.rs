@@ -101,7 +101,8 @@ impl Step<'_> {
         for mask in of_table().filter(is_mask).filter(|_| is_mask(&policy)) {
             if let Some(column) = mask.columns.iter().find(|it| policy.columns.contains(it)) {
                 return Err(conflict(format!(
-                    "The column {column} has a mask already: {}. A column can have only one, so replace or drop that",
+                    "The column {column} already has a mask: {}. A column can have only one, so replace or drop that \
+                     mask",
                     mask.label()
                 )));
             }

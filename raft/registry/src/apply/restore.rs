@@ -62,7 +62,7 @@ impl Step<'_> {
             return Err(malformed("position"));
         }
         if staged.bytes.saturating_add(bytes) > MAX_STAGED_BYTES {
-            let what = "larger than can be taken in";
+            let what = "too large to restore";
             return Err(over_limit(RejectionCode::BadBackup, what, MAX_STAGED_BYTES));
         }
         staged.bytes = staged.bytes.saturating_add(bytes);

@@ -45,7 +45,7 @@ impl Step<'_> {
         let has_same_kind = present.is_some_and(|it| it.kind() == wanted.kind());
         let was_elastic = self.registry.is_elastic(name);
         if was_elastic && !wanted.is_elastic() {
-            self.vacate_group(name, "its server group has other servers now")?;
+            self.vacate_group(name, "its server group now uses other servers")?;
         }
         let group = self.group_record(name);
         group.revision = group.revision.saturating_add(1);

@@ -181,7 +181,7 @@ impl Step<'_> {
         if let Err(refusal) = self.need_client_session(command)
             && let Some(id) = self.replaceable_client(command, &refusal)
         {
-            self.begin_closing(&id, "idle, and its place was needed");
+            self.begin_closing(&id, "idle, and closed to make room for a new session");
         }
     }
 

@@ -89,9 +89,14 @@ impl Step<'_> {
             )),
             resolve_write::Outcome::Unknown(reason) => Some(in_doubt(reason)),
             resolve_write::Outcome::Refused(reason) => Some(unwritten(statement, reason)),
-            resolve_write::Outcome::Repeat(_) => (has_intent(statement)
-                || statement.attempts >= MAX_ATTEMPTS)
-                .then(|| unwritten(statement, "it has lost two servers, and may be the cause")),
+            resolve_write::Outcome::Repeat(_) => {
+                (has_intent(statement) || statement.attempts >= MAX_ATTEMPTS).then(|| {
+                    unwritten(
+                        statement,
+                        "it lost two servers, and may have caused their failure",
+                    )
+                })
+            }
         };
         let is_decided = !matches!(outcome, resolve_write::Outcome::Unknown(_));
         if !is_decided {

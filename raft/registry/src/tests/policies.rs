@@ -101,7 +101,7 @@ fn policies_are_created_replaced_and_dropped_by_table_and_name() {
     conflicts(
         &mut bench,
         change(Replace, &mask("other", "ssn")),
-        "has a mask already: ssn on spark_catalog.hr.pay",
+        "already has a mask: ssn on spark_catalog.hr.pay",
     );
     let (mut elsewhere, mut stricter) = (ssn.clone(), ssn.clone());
     elsewhere.table[2] = "bonus".to_owned();

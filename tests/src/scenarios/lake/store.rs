@@ -232,7 +232,7 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
     .await?;
     let doctor = admin(&node, "doctor").await?.expect(1)?.out;
     ensure!(doctor.contains("ManifestCommitter"), "{doctor}");
-    let page = node.api.get_as("/spark", "text/html").await?.text();
+    let page = node.api.get_as("/servers", "text/html").await?.text();
     ensure!(page.contains("ManifestCommitter"), "{page}");
     Ok(())
 }

@@ -21,6 +21,7 @@ use crate::report::Report;
 use crate::scene::NOWHERE;
 
 const TIME_LIMIT: Duration = Duration::from_secs(600);
+const EXAMPLE: &str = "../deploy/examples/streaming/ingest_orders.py";
 const ROWS_PER_FILE: usize = 100;
 const SETTINGS: [(&str, &str); 5] = [
     (
@@ -48,12 +49,17 @@ impl Scenario for Restarts {
         fs::write(folder.join("starts"), "")?;
         let mut cluster = start_cluster().await?;
         let api = cluster.api(1)?.clone();
-        let upload = api
-            .request(Method::PUT, "files/stream.py")
-            .body(include_str!("stream.py"));
-        api.send(upload).await?.expect(&[200, 201])?;
+        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join(EXAMPLE);
+        for (name, text) in [
+            ("stream.py", include_str!("stream.py").to_owned()),
+            ("ingest_orders.py", fs::read_to_string(example)?),
+        ] {
+            let upload = api.request(Method::PUT, &format!("files/{name}"));
+            api.send(upload.body(text)).await?.expect(&[200, 201])?;
+        }
         let request = SubmitBatchRequest {
             file: "libra:stream.py".to_owned(),
+            py_files: vec!["libra:ingest_orders.py".to_owned()],
             args: vec![folder.display().to_string()],
             conf: SETTINGS
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -207,7 +213,7 @@ impl Client for Source<'_> {
         let rows: Vec<_> = (0..ROWS_PER_FILE)
             .map(|row| format!("{file}-{row}"))
             .collect();
-        fs::write(folder.join("next"), rows.join("\n"))?;
+        fs::write(folder.join("next"), rows.join(",9.99\n") + ",9.99")?;
         fs::rename(folder.join("next"), folder.join(format!("input/{file}")))?;
         for row in rows {
             report.wrote(row, true);

@@ -1,4 +1,4 @@
-"""Streams the files of `input` into a Delta table, until the file `stop` exists. Then counts each row."""
+"""Runs the example stream into a Delta table, until the file `stop` exists. Then counts each row."""
 
 import json
 import os
@@ -6,6 +6,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+import ingest_orders
 from pyspark.sql import SparkSession
 
 folder = Path(sys.argv[1])
@@ -27,11 +28,10 @@ with starts.open("a") as file:
 print("the program begins", flush=True)
 
 spark = SparkSession.builder.getOrCreate()
-rows = spark.readStream.text(str(folder / "input"))
-query = rows.writeStream.start(str(folder / "table"), "delta", checkpointLocation=str(folder / "checkpoint"))
+query = ingest_orders.start(spark, folder, "delta")
 while not (folder / "stop").exists():
     query.awaitTermination(1)
 query.processAllAvailable()
 query.stop()
 table = spark.read.load(str(folder / "table"), "delta")
-(folder / "counts").write_text(json.dumps(Counter(row.value for row in table.collect())))
+(folder / "counts").write_text(json.dumps(Counter(row.order_id for row in table.collect())))

@@ -125,12 +125,12 @@ def users_share_no_result_and_get_no_exact_shortcut():
 
 
 def hadoop_decides_for_whom_libra_acts():
-    for user, words in [("mallory", "hadoop.proxyuser.libra.users"), ("alice@LIBRA.TEST", "no name of a Hadoop user")]:
+    for user, words in [("mallory", "hadoop.proxyuser.libra.users"), ("alice@LIBRA.TEST", "not a valid Hadoop user name")]:
         add_user(user)
         fails(lambda: rest(user)("SELECT 1"), words)
     fails(lambda: succeeds(submit_program("mallory", "")), "not allowed to impersonate mallory")
     fails(lambda: shell("libra admin server-groups set default --sharing per-user 2>&1"), "run-as is user")
-    fails(lambda: shell("libra admin server-groups set default --spare 1 2>&1"), "no server starts without its user")
+    fails(lambda: shell("libra admin server-groups set default --spare 1 2>&1"), "a server starts only for a specific user")
 
 
 def a_batch_runs_as_its_user_and_has_no_ticket():

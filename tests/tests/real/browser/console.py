@@ -1,8 +1,6 @@
 """Tests of the web console, in the browser that `run.py` starts."""
 
-import os
 import re
-import signal
 
 from libra_kit import Rest
 from playwright.sync_api import expect
@@ -12,6 +10,7 @@ def sleeping(seconds):
     return f"SELECT reflect('java.lang.Thread', 'sleep', bigint({seconds * 1000})) FROM range(1)"
 
 
+LAPTOP = {"width": 1366, "height": 768}
 # Longer than any wait of `run.py`.
 HANGS = sleeping(60)
 
@@ -54,13 +53,39 @@ def load_of_servers_and_pools(page, given):
     expect(page.locator("#pool-interactive").get_by_role("img")).to_have_accessible_name("1 running and 2 waiting, for 1 slots")
 
 
+def assert_fits_a_laptop(page):
+    page.set_viewport_size(LAPTOP)
+    size = page.locator("html").evaluate("it => ({width: it.scrollWidth, height: it.scrollHeight})")
+    assert size == LAPTOP, size
+
+
+def a_busy_overview_fits_a_laptop(page, given):
+    """Spark is the stub, which reads the comments in the statements."""
+    node = given["nodes"][0]
+    pools = [f"reports-of-department-{number}" for number in range(9)]
+    for pool in pools:
+        Rest(node).call("PUT", f"pools/{pool}", {"weight": 1, "minShare": 0, "schedulingMode": "FAIR"})
+        submit(node, "/* stub: error=INTERNAL_ERROR */ SELECT 1", pool=pool)
+    for number in range(45):
+        code = f"/* stub: hang */ SELECT {number} -- {'a long text ' * 30}"
+        submit(node, code, wait=0, pool=pools[number % 9], user=f"an.analyst.with.a.long.name.{number % 5}")
+    page.goto(node)
+    # One of the ten slots is reserved for the pool `interactive`.
+    for section, more in (("running", 9 - 6), ("waiting", 36 - 6), ("faults", 9 - 3), ("pools", 13 - 4)):
+        expect(page.locator(f"#{section}").get_by_role("link", name=f"and {more} more")).to_be_visible()
+    assert_fits_a_laptop(page)
+    page.locator("#waiting").get_by_role("link", name="more").click()
+    expect(page.locator("tbody tr")).to_have_count(36)
+
+
 def search_in_the_text_stays_in_the_url(page, given):
     node = given["nodes"][0]
     found, _ = submit(node, "SELECT 'apples'"), submit(node, "SELECT 'pears'")
     submit(node, "SELECT raise_error('<b>zero</b>')")
     page.goto(node)
-    expect(page.locator(".error")).to_contain_text("<b>zero</b>")
+    expect(page.locator(".error")).to_have_count(0)
     page.goto(f"{node}/statements")
+    expect(page.locator(".error")).to_contain_text("<b>zero</b>")
     page.get_by_label("Text").fill("APPLES")
     page.get_by_label("State").select_option("succeeded")
     page.get_by_role("button", name="Search").click()
@@ -105,75 +130,6 @@ def progress_is_live(page, given):
     expect(page.get_by_label("Text")).to_be_focused()
 
 
-def sql_runs_and_is_downloaded_without_running_again(page, given):
-    node = given["nodes"][0]
-    page.goto(f"{node}/sql")
-    page.get_by_role("textbox", name="SQL").fill("SELECT 7; SELECT 8")
-    page.keyboard.press("Control+Enter")
-    results = page.locator("#results > section")
-    expect(results).to_have_count(2)
-    expect(results.nth(1).locator("td")).to_have_text("8")
-    with page.expect_download() as download:
-        results.nth(1).get_by_role("link", name="csv").click()
-    with open(download.value.path(), encoding="utf-8") as csv:
-        assert csv.read().splitlines()[1] == "8"
-    # The text also outlives an error page in between, which replaces itself.
-    page.route(f"{node}/sql", lambda route: route.continue_(url=f"{node}/nothing"), times=1)
-    assert not page.reload().ok
-    expect(page.get_by_role("textbox", name="SQL")).to_have_value("SELECT 7; SELECT 8")
-    expect(results.nth(1).locator("td")).to_have_text("8")
-    statements = page.request.get(f"{node}/api/v1/statements").json()["statements"]
-    assert len(statements) == 2, statements
-
-
-def names_are_completed_while_others_run(page, given):
-    node = given["nodes"][0]
-    page.goto(f"{node}/sql")
-    editor = page.get_by_role("textbox", name="SQL")
-    results = page.locator("#results > section")
-    editor.fill("CREATE OR REPLACE TEMP VIEW fruits AS SELECT 1 AS apples; EXPLAIN SELECT 1")
-    page.keyboard.press("Control+Enter")
-    plan = results.nth(1).locator("pre.alone")
-    expect(plan).to_contain_text("== Physical Plan ==")
-    assert plan.evaluate("plan => getComputedStyle(plan).whiteSpace.startsWith('pre')")
-    assert plan.evaluate("plan => getComputedStyle(plan).fontFamily").endswith("monospace")
-    # The only slot is taken.
-    submit(node, HANGS, wait=0)
-    editor.fill("")
-    editor.press_sequentially("SELECT * FROM fru")
-    page.get_by_role("option", name="fruits").click()
-    editor.press_sequentially(" WHERE app")
-    expect(page.get_by_role("option", name="apples")).to_be_visible()
-    statements = page.request.get(f"{node}/api/v1/statements").json()["statements"]
-    assert len(statements) == 3, "names are no statements of anybody"
-
-
-def names_come_from_the_catalog_by_click(page, given):
-    node = given["nodes"][0]
-    submit(node, "CREATE SCHEMA IF NOT EXISTS orchard")
-    submit(node, "CREATE TABLE IF NOT EXISTS orchard.trees (height INT, `planted in` INT) USING parquet")
-    page.goto(f"{node}/sql")
-    editor = page.get_by_role("textbox", name="SQL")
-    editor.fill("SELECT  FROM ")
-    catalog = page.locator("#catalog")
-    for name in ("spark_catalog", "orchard"):
-        catalog.get_by_text(name, exact=True).click()
-    catalog.get_by_role("button", name="trees").click()
-    expect(editor).to_have_value("SELECT  FROM orchard.trees")
-    # A click beside the name opens the table.
-    catalog.locator("summary", has_text="trees").click(position={"x": 2, "y": 8})
-    editor.evaluate("editor => editor.setSelectionRange(7, 7)")
-    catalog.get_by_role("button", name="planted in").click()
-    expect(editor).to_have_value("SELECT `planted in` FROM orchard.trees")
-    submit(node, "DROP SCHEMA orchard CASCADE")
-    page.route("**/sql/names?*", lambda route: route.fulfill(status=504, json={"detail": "Spark did not answer"}))
-    page.reload()
-    expect(catalog).to_contain_text("Spark did not answer")
-    page.unroute("**/sql/names?*")
-    catalog.get_by_role("button", name="Try again").click()
-    expect(catalog).to_contain_text("spark_catalog")
-
-
 def release_of_a_stuck_lock(page, given):
     page.goto(f"{given['nodes'][0]}/servers")
     locks = page.locator("#locks")
@@ -186,7 +142,7 @@ def release_of_a_stuck_lock(page, given):
     page.once("dialog", lambda dialog: dialog.accept())
     release.click()
     # A write that has waited takes the lock first.
-    expect(locks).to_contain_text("Nobody holds a lock.", timeout=60_000)
+    expect(locks).to_contain_text("No table is locked.", timeout=60_000)
 
 
 def pools_and_tokens_are_made_on_their_pages(page, given):
@@ -263,24 +219,6 @@ def sign_in(page, path, token):
     expect(page).to_have_url(path)
 
 
-def an_old_page_loads_anew(page, given):
-    editor, tokens = given["nodes"][0] + "/sql", given["tokens"]
-    sign_in(page, editor, tokens["ann"])
-    page.get_by_role("textbox", name="SQL").fill("SELECT 1")
-    # The editor saves its text once more while the page unloads, as after a late click.
-    page.locator("#code").evaluate("it => addEventListener('pagehide', () => it.form.dispatchEvent(new Event('change')))")
-    other = page.context.new_page()
-    other.goto(editor)
-    other.get_by_role("button", name="Log out").click()
-    sign_in(other, editor, tokens["bob"])
-    page.locator("#run").click()
-    expect(page.locator(".who")).to_contain_text("bob")
-    statements = page.request.get(given["nodes"][0] + "/api/v1/statements").json()["statements"]
-    assert not statements, "what ann has typed does not run as bob"
-    page.wait_for_load_state()
-    expect(page.get_by_role("textbox", name="SQL")).to_have_value("")
-
-
 def sparks_own_page(page, given):
     node, tokens = given["nodes"][0], given["tokens"]
     path = f"{node}/statements/" + submit(node, "SELECT 1", token=tokens["ann"])
@@ -293,24 +231,3 @@ def sparks_own_page(page, given):
     with page.expect_popup() as spark:
         link.click()
     expect(spark.value).to_have_title(re.compile("Spark"))
-
-
-def moves_when_its_node_dies(page, given):
-    node, *others = given["nodes"]
-    page.goto(f"{node}/sql")
-    editor = page.get_by_role("textbox", name="SQL")
-    editor.fill(f"{sleeping(8)}; SELECT 8")
-    page.keyboard.press("Control+Enter")
-    results = page.locator("#results > section")
-    expect(results.first).to_contain_text("running")
-    editor.fill("SELECT 'typed since'")
-    os.killpg(given["group"], signal.SIGKILL)
-    expect(page).to_have_url(re.compile("|".join(f"{other}/sql$" for other in others)))
-    expect(editor).to_have_value("SELECT 'typed since'")
-    expect(results.first).to_contain_text("succeeded")
-    # The new page gets the unsent statements in its URL, which anybody could have made. So they run only after a
-    # click.
-    page.get_by_role("button", name="Go on").click()
-    expect(results.nth(1).locator("td")).to_have_text("8")
-    statements = page.request.get(f"{page.url.removesuffix('/sql')}/api/v1/statements").json()["statements"]
-    assert len(statements) == 2, statements

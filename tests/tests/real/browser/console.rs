@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{ADMIN_TOKEN, Cluster, Libra, SharedSpark, create_token, libra};
+use libra_tests::scene::stub;
 use serde_json::json;
 
 use super::{browse, node_urls};
@@ -25,6 +26,18 @@ async fn long_real_servers_and_pools_show_their_load() -> Result<()> {
     check_console("load_of_servers_and_pools").await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_the_overview_of_a_busy_cluster_fits_a_laptop() -> Result<()> {
+    let stub = stub().await?;
+    let cluster = Cluster::on(stub.connection_string()).start().await?;
+    browse(
+        "console",
+        "a_busy_overview_fits_a_laptop",
+        json!({ "nodes": node_urls(&cluster) }),
+    )
+    .await
+}
+
 #[tokio::test]
 async fn long_real_a_statement_shows_its_times_and_profile() -> Result<()> {
     check_console("where_the_time_went").await
@@ -33,21 +46,6 @@ async fn long_real_a_statement_shows_its_times_and_profile() -> Result<()> {
 #[tokio::test]
 async fn real_progress_is_live_and_typed_text_stays() -> Result<()> {
     check_console("progress_is_live").await
-}
-
-#[tokio::test]
-async fn real_sql_runs_in_the_browser_and_is_downloaded_without_running_again() -> Result<()> {
-    check_console("sql_runs_and_is_downloaded_without_running_again").await
-}
-
-#[tokio::test]
-async fn real_names_are_completed_while_others_have_all_slots() -> Result<()> {
-    check_console("names_are_completed_while_others_run").await
-}
-
-#[tokio::test]
-async fn long_real_names_come_from_the_catalog_by_click() -> Result<()> {
-    check_console("names_come_from_the_catalog_by_click").await
 }
 
 #[tokio::test]
@@ -113,21 +111,6 @@ async fn check_console_with_login(function: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn real_an_old_page_does_not_act_as_whoever_has_logged_in_since() -> Result<()> {
-    check_console_with_login("an_old_page_loads_anew").await
-}
-
-#[tokio::test]
 async fn long_real_admins_open_sparks_own_page() -> Result<()> {
     check_console_with_login("sparks_own_page").await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_a_page_moves_to_another_node_when_its_own_dies() -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let cluster = Cluster::on(&spark.address).start().await?;
-    let node = cluster.node(1)?;
-    let given =
-        json!({ "nodes": node_urls(&cluster), "killed": node.api.base(), "group": node.pid() });
-    browse("console", "moves_when_its_node_dies", given).await
 }

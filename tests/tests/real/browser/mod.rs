@@ -6,6 +6,7 @@
 //! `LIBRA_TEST_CHROMIUM`, a real Spark and the built binaries.
 
 mod console;
+mod editor;
 mod login;
 mod tour;
 

@@ -1,4 +1,7 @@
-"""Visits all pages, light and dark, on a laptop and on a phone. LIBRA_TEST_SHOTS names a folder for screenshots."""
+"""Visits all pages, light and dark, on a laptop and on a phone. LIBRA_TEST_SHOTS names a folder for screenshots.
+
+The README's picture, deploy/docs/console.png, is overview-laptop-light.png.
+"""
 
 import os
 import re
@@ -8,10 +11,10 @@ import tempfile
 from pathlib import Path
 
 from axe_playwright_python.sync_playwright import Axe
-from console import sign_in, sleeping, submit
+from console import LAPTOP, assert_fits_a_laptop, sign_in, sleeping, submit
 from playwright.sync_api import expect
 
-SCREENS = {"laptop": {"width": 1366, "height": 800}, "phone": {"width": 360, "height": 740}}
+SCREENS = {"laptop": LAPTOP, "phone": {"width": 360, "height": 740}}
 GROUPS = {"people": ["ann"], "marketing": ["bob", "carla"], "finance": ["dana"], "engineering": ["erik"]}
 OF_DBT = '/* {"app": "dbt", "dbt_version": "1.11.16", "node_id": "model.company.payroll"} */\n'
 SALARIES = "/table?name=spark_catalog.hr.salaries"
@@ -107,9 +110,21 @@ def ask_questions(tour, pages):
     tour.open("/")
     expect(page.locator("#spark dd")).to_have_text("up")
     expect(page.locator("#banner")).not_to_contain_text("Spark")
-    for label, text in (("Version", re.compile(r"^4\.")), ("Cores in use", "2 of 4"), ("Slots in use", "2 of 2")):
+    load = {"Cores in use": "2 of 4", "Slots in use": "2 of 2"}
+    for label, text in load.items():
         expect(page.locator(f"#servers [data-label='{label}']")).to_have_text(text)
     expect(page.locator("#batches")).to_contain_text("forecast.py")
+    expect(page.locator("#waiting")).to_contain_text("all slots are taken")
+    expect(page.locator("main")).not_to_contain_text("LIBRA_PERMISSION_DENIED")
+    assert_fits_a_laptop(page)
+
+    tour.open("/servers")
+    for label, text in (load | {"Version": re.compile(r"^4\.")}).items():
+        expect(page.locator(f"#group-default [data-label='{label}']")).to_have_text(text)
+    expect(page.locator("#promises")).to_contain_text("holds")
+
+    tour.open("/statements?state=succeeded")
+    expect(page.locator("tbody tr").nth(17)).to_be_in_viewport(ratio=1)
 
     tour.open(pages["statement-waiting"])
     expect(page.locator(".waiting")).to_contain_text("all slots are taken")

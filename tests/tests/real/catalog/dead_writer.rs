@@ -110,7 +110,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         .message;
     contains_all(&error, &[HALF_WRITTEN])?;
 
-    let page = api.get_as("/spark", "text/html").await?.text();
+    let page = api.get_as("/servers", "text/html").await?.text();
     contains_all(&page, &["/locks/release", &write])?;
     let given = json!({ "nodes": [api.base()], "write": write });
     browse("console", "release_of_a_stuck_lock", given).await?;

@@ -40,10 +40,9 @@ async fn real_jdbc_and_adbc_get_rows_and_errors() -> Result<()> {
     );
     let (by_jdbc, by_adbc) = (Marker::new(), Marker::new());
     let mut jdbc = java()?;
-    jdbc.arg(file("Jdbc.java"))
-        .arg(format!("jdbc:{address}"))
-        .arg(format!("SELECT id FROM {}", by_jdbc.relation()))
-        .arg("SELECT * FROM no_such_table");
+    jdbc.env("JDBC_URL", format!("jdbc:{address}"))
+        .arg(file("../../../../deploy/examples/jdbc/Preview.java"))
+        .args([&by_jdbc.relation(), "no_such_table"]);
     let mut adbc = program("python")?;
     adbc.arg(file("adbc.py"))
         .arg(&address)
@@ -53,7 +52,8 @@ async fn real_jdbc_and_adbc_get_rows_and_errors() -> Result<()> {
         format!("[({by_adbc},)]\n")
     );
     let printed = output_of(jdbc, TIME_LIMIT).await?;
-    let expected = format!("{by_jdbc} 42P01\n");
+    // The example recognizes the missing table by its SQLSTATE.
+    let expected = format!("id={by_jdbc}\nno_such_table does not exist\n");
     assert!(printed.contains(&expected), "{printed}");
     for marker in [by_jdbc, by_adbc] {
         let statement = statement_with(&libra.api, marker, |it| it.state.has_ended()).await?;

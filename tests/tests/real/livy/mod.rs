@@ -32,6 +32,7 @@ async fn run(script: &str, variable: &'static str) -> Result<()> {
     }
     let folder = tempfile::tempdir()?;
     let mut command = python(variable, &format!("livy/{script}"))?;
+    command.env("LIBRA_URL", cluster.api(1)?.base());
     command.arg(folder.path());
     command.args([nodes.join(",").as_str(), PAUSE]);
     output_of(command, TIME_LIMIT).await.map(drop)

@@ -1,14 +1,16 @@
-"""Airflow's LivyOperator and the package `livy`, unchanged, while coordinators are killed between two calls.
+"""Airflow with the example DAG, and the package `livy`, while coordinators are killed between two calls.
 
-with_airflow.py FOLDER NODES SECONDS: see proxy.py for the last two.
+with_airflow.py FOLDER NODES SECONDS: see proxy.py for the last two. LIBRA_URL is the REST address of one coordinator.
 """
 
 import os
 import pathlib
+import sqlite3
 import subprocess
 import sys
 import time
 
+from libra_kit import Rest, equal
 from livy import LivyBatch, LivySession, SessionKind, SessionState
 
 import proxy
@@ -23,15 +25,7 @@ for second in range(10):
     print("second", second, flush=True)
     time.sleep(1)
 """
-# An ordinary and a deferrable task.
-TASKS = """import datetime
-from airflow.providers.apache.livy.operators.livy import LivyOperator
-from airflow.sdk import DAG
-common = {"file": "local:%s", "args": ["{{ 40 + 2 }}"], "polling_interval": 1}
-with DAG("libra", schedule=None, start_date=datetime.datetime(2026, 1, 1)):
-    ordinary = LivyOperator(task_id="ordinary", **common)
-    ordinary >> LivyOperator(task_id="deferrable", deferrable=True, **common)
-"""
+DAGS = pathlib.Path(__file__).resolve().parents[4] / "deploy/examples/airflow/dags"
 JOB = FOLDER / "job.py"
 JOB.write_text(PROGRAM)
 
@@ -49,23 +43,31 @@ def use_package(url):
             time.sleep(0.5)
 
 
-def run_tasks():
-    """Runs the tasks as `airflow dags test` does. It fails if one of them fails."""
-    dags = FOLDER / "dags"
-    dags.mkdir()
-    (dags / "libra.py").write_text(TASKS % JOB)
-    environment = {
-        **os.environ,
+def airflow(command, **variables):
+    environment = os.environ | variables | {
         "AIRFLOW_HOME": str(FOLDER),
         "AIRFLOW__CORE__LOAD_EXAMPLES": "False",
-        "AIRFLOW__CORE__DAGS_FOLDER": str(dags),
+        "AIRFLOW__CORE__DAGS_FOLDER": str(DAGS),
         "AIRFLOW_CONN_LIVY_DEFAULT": f"livy://airflow:token@127.0.0.1:{PORT}",
     }
-    for command in ["db migrate", "dags test libra"]:
-        program = pathlib.Path(sys.executable).with_name("airflow")
-        subprocess.run([program, *command.split()], env=environment, check=True)
+    subprocess.run([pathlib.Path(sys.executable).with_name("airflow"), *command.split()], cwd=FOLDER, env=environment, check=True)
 
 
+def run_dag(url):
+    """Runs the same day twice: with an ordinary LivyOperator, and with a deferrable one."""
+    airflow("db migrate")
+    for is_deferrable in ("False", "True"):
+        airflow("dags test daily_revenue 2026-01-01", AIRFLOW__OPERATORS__DEFAULT_DEFERRABLE=is_deferrable)
+        # A retry would hide that a task has noticed a kill.
+        tasks = sqlite3.connect(FOLDER / "airflow.db").execute("SELECT state, try_number FROM task_instance")
+        equal(tasks.fetchall(), [("success", 1)] * 3)
+    with LivySession.create(url, kind=SessionKind.SQL) as session:
+        equal(session.download_sql("SELECT orders FROM daily_revenue")["orders"].tolist(), [500])
+
+
+# A view, because other tests on this Spark expect that no table has this name.
+api = Rest(os.environ["LIBRA_URL"])
+api.rows_of(api.submit("CREATE TEMPORARY VIEW mydata AS SELECT id, 1 AS amount FROM range(1, 1001)"))
 use_package(f"http://127.0.0.1:{PORT}")
-run_tasks()
+run_dag(f"http://127.0.0.1:{PORT}")
 assert proxy.kills > 2, proxy.kills

@@ -168,9 +168,9 @@ def an_administrator_leaves():
     rest("carol")("GRANT SELECT ON carols TO bob")
     assert "hand-over carol" in shell("libra admin users disable carol")
     assert rest("bob")("SELECT * FROM carols") == [(3,)]
-    assert "carol is no administrator any more" in shell(f"libra admin tokens revoke {TOKENS['carol'].split('_')[1]} --yes")
+    assert "carol is no longer an administrator" in shell(f"libra admin tokens revoke {TOKENS['carol'].split('_')[1]} --yes")
     fails(lambda: rest("bob")("SELECT * FROM carols"), DENIED)
-    assert "carol is no administrator any more, and still owns spark_catalog.default.carols" in doctor()
+    assert "carol is no longer an administrator, and still owns spark_catalog.default.carols" in doctor()
     rest("admin")("ALTER VIEW carols OWNER TO ben")
     assert rest("bob")("SELECT * FROM carols") == [(3,)]
     assert "still owns" not in doctor()

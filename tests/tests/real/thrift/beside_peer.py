@@ -96,14 +96,15 @@ def airflow(port):
 
 
 def dbt(port):
-    """Builds the shop twice, so that the incremental model has something to add."""
-    project, cursor = HERE.parent / "lake/shop", cursor_of(port)
+    """Builds the example project twice, so that the incremental model has something to add."""
+    project, cursor = HERE.resolve().parents[3] / "deploy/examples/dbt", cursor_of(port)
+    login = {"THRIFT_HOST": "127.0.0.1", "THRIFT_PORT": str(port), "THRIFT_USER": "alice", "LIBRA_TOKEN": "alice-password"}
     with tempfile.TemporaryDirectory() as folder:
         build = [Path(sys.executable).with_name("dbt"), "build", "--project-dir", project, "--profiles-dir", project]
-        build += ["--target", "thrift", "--target-path", folder, "--log-path", folder, "--exclude-resource-type", "snapshot"]
-        assert "PASS=6 " in run(*build, PORT=str(port))
+        build += ["--target", "thrift", "--target-path", folder, "--log-path", folder]
+        assert "PASS=7 " in run(*build, **login)
         cursor.execute("INSERT INTO shop.raw_orders VALUES (3, 1, 100, 'paid', 3)")
-        assert "PASS=4 " in run(*build, "--exclude-resource-type", "seed", PORT=str(port))
+        assert "PASS=5 " in run(*build, "--exclude-resource-type", "seed", **login)
     if port == LIBRA:
         assert "dbt model priced_orders" in str(call("admin", "GET", "statements?tag=dbt:priced_orders"))
     return answers_of(cursor, [f"SELECT * FROM shop.{it} ORDER BY 1" for it in ("orders", "priced_orders", "customers")])

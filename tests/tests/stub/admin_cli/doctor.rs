@@ -144,6 +144,9 @@ async fn a_token_needs_no_tls_and_doctor_names_tls_that_spark_lacks() -> Result<
     .start()
     .await?;
     Admin::of(&node)
-        .until_prints("doctor", "Libra connects with TLS, but the port has none")
+        .until_prints(
+            "doctor",
+            "Libra connects with TLS, but the port does not use TLS",
+        )
         .await
 }

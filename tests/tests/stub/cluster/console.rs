@@ -63,7 +63,7 @@ async fn charts_are_the_same_on_all_nodes_and_after_a_restart() -> Result<()> {
     let (_, second) = tokio::try_join!(run(), run())?;
     assert_succeeded(&second);
     let longest_wait =
-        async |api: &Api| overview_between(api, "Time waited. default: up to ", "\"").await;
+        async |api: &Api| overview_between(api, "Queue time. default: up to ", "\"").await;
     let expected = longest_wait(api).await?;
     cluster.kill9(2)?;
     cluster.restart(2).await?;

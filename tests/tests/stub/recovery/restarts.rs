@@ -72,8 +72,7 @@ async fn a_background_task_that_panics_ends_the_process() -> Result<()> {
         libra.spawn()?;
         until_dead(&mut libra).await?;
         let log = libra.log()?;
-        let is_told =
-            |line: &str| line.contains("has panicked; the process ends") && line.contains(task);
+        let is_told = |line: &str| line.contains("task panicked; exiting") && line.contains(task);
         ensure!(log.lines().any(is_told), "{task}: {log}");
     }
     Ok(())

@@ -192,7 +192,7 @@ async fn a_ticket_counts_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()
     let forged = with_cookie.replace("auth=", "auth=AAAA");
     assert_eq!(nobody.status(&forged).await?, 401);
     Client::with_password(&other.api, "alice", "alice-password")
-        .answers("GET me", 401, "no passwords")
+        .answers("GET me", 401, "password login is not enabled")
         .await?;
 
     let header = alice.header(SERVICES[0])?;
@@ -398,10 +398,10 @@ async fn each_mistake_names_its_cure_and_a_new_key_needs_no_restart() -> Result<
     for (user, refusal) in [
         (
             User::new(&foreign, "alice")?,
-            "is of no realm in libra.security.kerberos.realms",
+            "belongs to no realm in libra.security.kerberos.realms",
         ),
         (User::new(&kdc, "alice/admin")?, "has an instance"),
-        (User::new(&kdc, "admin")?, "Libra uses this name itself"),
+        (User::new(&kdc, "admin")?, "this user name is reserved"),
     ] {
         let output = [
             user.me(&node)?,
@@ -449,7 +449,7 @@ async fn each_mistake_names_its_cure_and_a_new_key_needs_no_restart() -> Result<
         &[
             "old key version",
             "HTTP/localhost",
-            "export the present keys",
+            "export the current keys",
         ],
     )
     .await?;
@@ -473,7 +473,7 @@ async fn each_mistake_names_its_cure_and_a_new_key_needs_no_restart() -> Result<
     assert_contains(&after.me(&node)?, &["cannot read its keytab"]);
     until_doctor_says(
         &node,
-        &["it is no keytab", "libra.security.kerberos.keytab"],
+        &["it is not a keytab", "libra.security.kerberos.keytab"],
     )
     .await?;
 

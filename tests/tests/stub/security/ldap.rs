@@ -310,7 +310,7 @@ async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
         admin.answers(request, 403, "is disabled").await?;
     }
     user(api, "o'neil")
-        .answers("GET me", 401, "such a name")
+        .answers("GET me", 401, "user name is not valid")
         .await?;
     directory.set_password("Dora", "libra_my_secret").await?;
     try_login(api, "dora", "libra_my_secret", 200).await?;

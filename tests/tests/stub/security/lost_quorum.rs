@@ -1,4 +1,4 @@
-//! With logins, an operator can diagnose a cluster that has lost its majority, and recover as `lost-quorum.md` says.
+//! With logins, an operator can diagnose a cluster that has lost its majority, and recover as `disaster-recovery.md` says.
 
 use std::fs;
 use std::process::Command;
@@ -89,7 +89,7 @@ async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result
             "$ doctor
                exit 1
                {missing}
-               lost-quorum.md
+               disaster-recovery.md
                {LOCAL_CHECK}"
         ))
         .await?;

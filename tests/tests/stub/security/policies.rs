@@ -235,7 +235,7 @@ async fn a_policy_counts_on_all_nodes_once_and_outlasts_a_restore() -> Result<()
     );
     assert_contains(
         &admin.text("doctor").await?,
-        &["get around policies with their own programs: bob"],
+        &["can bypass policies with their own programs: bob"],
     );
     assert_contains(
         &admin.text("users hand-over alice --to hana").await?,

@@ -157,7 +157,7 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
     admin
         .until_prints(
             "doctor",
-            "still decides. The last poll has failed: roles: the response is no JSON",
+            "still enforced. The last poll has failed: roles: the response is no JSON",
         )
         .await?;
     let mut tagged = policies(2);
@@ -207,7 +207,7 @@ async fn long_rangers_copy_outlasts_leaders_and_a_restore_though_one_node_has_ra
     let admin = Admin::with_token(cluster.node(3)?, BOOTSTRAP);
     assert_contains(
         &admin.text("doctor").await?,
-        &["another libra.ranger, or none: 1 and 3"],
+        &["different or missing on these: 1 and 3"],
     );
 
     let revision = stub.pushed_state().await?["revision"].take();
@@ -220,7 +220,7 @@ async fn long_rangers_copy_outlasts_leaders_and_a_restore_though_one_node_has_ra
     running.kill().await?;
     change_leader(&cluster).await?;
     admin
-        .until_prints("doctor", "still decides. The last poll has failed")
+        .until_prints("doctor", "still enforced. The last poll has failed")
         .await?;
     for api in cluster.apis() {
         let rights = rights_of_next_statement(&stub, &Client::with_token(&api, BOOTSTRAP)).await?;

@@ -22,7 +22,7 @@ const GRANTS: usize = 10_000;
 const MAX_PAGE_MS: Goal = Goal::AtMost(300.0);
 /// `user-0` has a tenth of all statements, and a fifth has the tag `dbt`. Filters that match nothing read the most.
 const PAGES: &str = "
-    / /?period=day /sessions /sessions/default /batches /sql /pools /pools?change=default /servers /spark /settings
+    / /?period=day /sessions /sessions/default /batches /sql /pools /pools?change=default /servers /settings /statements?show=faults
     /users /users/user-0 /groups /tokens /rights /rights?user=user-0 /table?name=spark_catalog.shop.orders_eu
     /usage /usage?by=group /usage?by=pool /usage?by=tag /usage?since=2020-01-01 /usage?by=tag&since=2020-01-01
     /statements /statements/job-5000 /statements?after=job-5000 /statements?user=user-300&state=failed

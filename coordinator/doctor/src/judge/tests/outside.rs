@@ -67,12 +67,12 @@ pub(super) const ROWS: &[Row] = &[
     (
         "a node without Ranger",
         |facts| ranger(facts, Some(0)).differing_nodes = vec![3],
-        &[(Policies, Warning, None, "or none: 3")],
+        &[(Policies, Warning, None, "missing on these: 3")],
     ),
     (
         "Ranger only reports",
         |facts| ranger(facts, Some(0)).only_reports = true,
-        &[(Policies, Warning, None, "refuse nothing")],
+        &[(Policies, Warning, None, "are not enforced")],
     ),
     (
         "lineage waits, and has lost runs",
@@ -85,7 +85,7 @@ pub(super) const ROWS: &[Row] = &[
         },
         &[
             (Lineage, Warning, None, "not sent: refused"),
-            (Lineage, Warning, None, "has lost runs"),
+            (Lineage, Warning, None, "runs was lost"),
         ],
     ),
     (
@@ -101,7 +101,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "no tokens of a user",
         |facts| add_component(facts, "hadoop", true, &FAILURE),
-        &[(Kerberos, Warning, Some(3), "a user has got no tokens")],
+        &[(Kerberos, Warning, Some(3), "tokens for a user")],
     ),
     (
         "batches beside the keytab, and no user yet",

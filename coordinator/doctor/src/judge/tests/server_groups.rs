@@ -113,7 +113,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "elastic servers have catalogs of their own",
         |facts| add_group(facts, &[]).lacks_shared_catalog = true,
-        &[(Servers, Warning, None, "is gone when its session moves")],
+        &[(Servers, Warning, None, "created there when it moves")],
     ),
     (
         "fixed servers have different catalogs",

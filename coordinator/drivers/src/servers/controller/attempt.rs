@@ -80,7 +80,7 @@ async fn submit(
     let submission = launches
         .submit(spec, ANSWER_TIMEOUT, is_needed, record_wait)
         .await?;
-    submission.ok_or_else(|| "nobody needs the server any more".to_owned())
+    submission.ok_or_else(|| "the server is no longer needed".to_owned())
 }
 
 /// Watches a driver until it ends. Returns whether Spark has refused to run it, and the reason for its end.

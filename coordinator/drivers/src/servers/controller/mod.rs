@@ -284,7 +284,7 @@ impl Controller {
                     .service
                     .rest_urls(self.launches.registry.node_id().0);
                 let reason = format!(
-                    "its driver has not reached Libra at {} within {} s; is that an address for Spark's cluster? \
+                    "its driver has not reached Libra at {} within {} s; can Spark's cluster reach that address? \
                      libra.node.advertise-http sets it",
                     own.join(", "),
                     REPORT_TIMEOUT.as_secs()

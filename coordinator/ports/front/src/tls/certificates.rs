@@ -38,11 +38,11 @@ pub enum CertificateError {
         source: pem::Error,
     },
     #[error(
-        "libra.tls.{key}: the private key is encrypted, and nobody can give Libra the password; allowed: a key \
-         without one, as `openssl pkey -in encrypted.pem -out key.pem` writes it"
+        "libra.tls.{key}: the private key is encrypted, which Libra does not support; allowed: an unencrypted key, as \
+         `openssl pkey -in encrypted.pem -out key.pem` writes it"
     )]
     Encrypted { key: &'static str },
-    #[error("libra.tls.{certificate} and libra.tls.{key} do not fit together")]
+    #[error("libra.tls.{certificate} and libra.tls.{key} do not match")]
     Pair {
         certificate: &'static str,
         key: &'static str,
@@ -58,8 +58,8 @@ pub enum CertificateError {
     )]
     SharedAuthority,
     #[error(
-        "libra.tls.{key}: other nodes refuse this certificate: {reason}; allowed: one of libra.tls.node-ca \
-         that has not expired, with the common name `{expected}`"
+        "libra.tls.{key}: other nodes refuse this certificate: {reason}; allowed: an unexpired certificate signed by \
+         libra.tls.node-ca, with the common name `{expected}`"
     )]
     NotThisNode {
         key: &'static str,
@@ -323,7 +323,7 @@ impl Certificates {
         let left = Duration::from_millis(left_ms);
         if left < EXPIRY_WARNING_TIME {
             let hours = left.as_secs() / 3_600;
-            tracing::warn!("the certificate of this node ends in {hours} hours");
+            tracing::warn!("the certificate of this node expires in {hours} hours");
         }
     }
 }
@@ -350,7 +350,7 @@ fn refused_as_server(
 fn cause(error: &rustls::Error) -> String {
     match error {
         rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer) => {
-            "no CA of libra.tls.node-ca stands behind it".to_owned()
+            "it is not signed by a CA in libra.tls.node-ca".to_owned()
         }
         rustls::Error::InvalidCertificate(error) => error.to_string(),
         other => other.to_string(),

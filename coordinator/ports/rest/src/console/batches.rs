@@ -88,6 +88,19 @@ fn row(batch: &Batch) -> Markup {
     }
 }
 
+/// One line for the overview.
+pub(super) fn brief_row(batch: &Batch) -> Markup {
+    let (waited_ms, ran_ms) = times(batch);
+    html! {
+        tr id=(batch.batch_id) {
+            td.text { a href={ "/batches/" (batch.batch_id) } { (batch.name.as_ref().unwrap_or(&batch.file)) } }
+            td.word title=(batch.user) { (batch.user) }
+            td title=[&batch.waits_for] { (state(batch.state.label())) }
+            td.number { (duration(if batch.started_at.is_some() { ran_ms } else { waited_ms })) }
+        }
+    }
+}
+
 /// How long a batch has waited and how long it has run, both in ms.
 fn times(batch: &Batch) -> (u64, u64) {
     let end_ms = batch.completed_at.map_or_else(now_ms, |at| at.millis());

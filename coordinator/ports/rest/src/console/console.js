@@ -1,5 +1,5 @@
-// Keeps pages up to date, shows times in the browser's time zone, and runs the SQL editor. Everything else of the
-// console works without it.
+// Keeps pages up to date, and shows times in the browser's time zone. The pages also work without this script, except for
+// the SQL editor: its modules in `editor/` use the helpers here.
 'use strict';
 
 const root = document.documentElement;
@@ -303,8 +303,10 @@ async function lost() {
 // --- What was typed, by page
 
 const here = () => location.pathname + location.search;
-/** What the editor runs: it is part of what was typed. */
-let runs = [];
+/** Keys in the browser's storage that the editor reads. */
+const [TAB_PREFIX, MOVED_TABS, SHARED_QUERY] = ['editor/', 'moved-tabs', 'shared-query'];
+/** The editor replaces this function, so that its tabs move to another node too. */
+let editorTabs = () => [];
 
 function typedText() {
   const isTyped = (field) => field.name && (field.type === 'checkbox'
@@ -312,32 +314,23 @@ function typedText() {
     : field.value !== (field.defaultValue ?? find('[selected]', field)?.value));
   const fields = all('form').flatMap((form) => [...form.elements].filter(isTyped)
     .map((field) => [form.id, field.name, field.type === 'checkbox' ? field.checked : field.value]));
-  return { page: here(), fields, runs };
+  return { page: here(), fields, tabs: editorTabs() };
 }
 
-function keepTyped() {
-  try {
-    // An event can still come after a logout has cleared the storage. Text without its user would go to the next one.
-    sessionStorage.setItem('user', root.dataset.user);
-    sessionStorage.setItem(here(), JSON.stringify(typedText()));
-  } catch {
-    // Longer than browsers keep.
+/** Stores what the URL's fragment has brought, because a login may come first: a shared query, or input from a failed node. */
+function takeFragment() {
+  const fragment = location.hash.slice(1);
+  if (fragment.startsWith('sql=')) {
+    sessionStorage.setItem(SHARED_QUERY, fragment);
+  } else if (fragment.startsWith('typed=')) {
+    const { page, fields, tabs } = JSON.parse(decodeURIComponent(fragment.slice('typed='.length)));
+    // Any site can make such a URL. It must not write other keys.
+    if (page.startsWith('/')) sessionStorage.setItem(page, JSON.stringify(fields));
+    sessionStorage.setItem(MOVED_TABS, JSON.stringify(tabs ?? []));
+  } else {
+    return;
   }
-}
-
-/** Takes over what a page of another node has left in the address. */
-function takeMoved() {
-  const moved = location.hash.match(/^#typed=(.*)/)?.[1];
-  if (moved) {
-    const typed = JSON.parse(decodeURIComponent(moved));
-    // Any site can make such an address: what it holds is shown, and runs only when the user says so.
-    typed.runs = typed.runs.map(({ code, parameters, start, session, pool, key, job }) => (/^job-\d+$/.test(job)
-      ? { code, start, job }
-      : { code, parameters, start, session, pool, key, isHeld: true }));
-    // The login may come first.
-    sessionStorage.setItem(typed.page, JSON.stringify(typed));
-    history.replaceState(null, '', here());
-  }
+  history.replaceState(null, '', here());
 }
 
 function restoreTyped() {
@@ -345,14 +338,24 @@ function restoreTyped() {
   const { user } = root.dataset;
   if (sessionStorage.getItem('user') && sessionStorage.getItem('user') !== user) sessionStorage.clear();
   sessionStorage.setItem('user', user);
-  const typed = JSON.parse(sessionStorage.getItem(here()) ?? '{"fields": [], "runs": []}');
-  for (const [id, name, value] of typed.fields) {
+  for (const [id, name, value] of JSON.parse(sessionStorage.getItem(here()) ?? '[]')) {
     const field = document.getElementById(id)?.elements.namedItem(name);
     if (typeof value === 'boolean' && field) field.checked = value;
     else if (field) field.value = value;
   }
-  runs = typed.runs;
-  if (!find('#editor')) sessionStorage.removeItem(here());
+  sessionStorage.removeItem(here());
+}
+
+let isLoggingOut = false;
+/** Deletes what the user has typed, because somebody else may use this browser next. False if the user declines. */
+function clearForLogout() {
+  const keys = Object.keys(localStorage).filter((key) => key.startsWith(`${TAB_PREFIX}${root.dataset.user}/`));
+  const hasText = keys.some((key) => JSON.parse(localStorage.getItem(key)).code.trim());
+  if (hasText && !confirm('Log out? This deletes your tabs of the SQL editor from this browser.')) return false;
+  isLoggingOut = true;
+  for (const key of keys) localStorage.removeItem(key);
+  sessionStorage.clear();
+  return true;
 }
 
 // --- Forms
@@ -387,8 +390,7 @@ async function send(form, button) {
 
 document.addEventListener('submit', (event) => {
   const form = event.target;
-  // After a logout somebody else may use this tab.
-  if (form.getAttribute('action')?.startsWith('/logout')) sessionStorage.clear();
+  if (form.getAttribute('action')?.startsWith('/logout') && !clearForLogout()) event.preventDefault();
   if (form.method !== 'post' || !form.closest('#main')) return;
   event.preventDefault();
   send(form, event.submitter);
@@ -425,337 +427,8 @@ document.addEventListener('formdata', ({ target, formData }) => {
   }
 });
 
-// --- The editor
-
-/** Asks the API, until this node or another one answers. Throws what the API refuses. */
-async function ask(path, options) {
-  for (;;) {
-    const response = await request(path, options).catch(() => undefined);
-    if (response?.ok) return response.json();
-    if (response?.status === 401) signedOut();
-    if (response && ![502, 503, 504].includes(response.status)) {
-      const problem = await response.json().catch(() => ({ detail: response.statusText }));
-      const errors = (problem.errors ?? []).map(({ field, value, allowed }) => `${field} is ${value}, allowed: ${allowed}`);
-      throw new Error([problem.detail, ...errors].join('. '));
-    }
-    lost();
-    await sleep(500);
-  }
-}
-
-const ENDED = ['succeeded', 'failed', 'cancelled'];
-// Not crypto.randomUUID: browsers have it over TLS only.
-const newKey = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
-
-/** Sends a statement. The same key again is the same statement. Without a session it runs in the user's own. */
-function submit({ session, key, ...body }, query) {
-  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': key };
-  if (!session) headers['X-Libra-Client-Session'] = find('#editor').dataset.client;
-  return ask(`/api/v1/sessions/${encodeURIComponent(session || 'default')}/statements?${query}`, {
-    method: 'POST', headers, body: JSON.stringify(body),
-  });
-}
-
-function startEditor(form) {
-  const [code, colours, words, results, stop, said] = ['code', 'colours', 'words', 'results', 'stop', 'said']
-    .map((id) => document.getElementById(id));
-  const keywords = keywordsOf(form);
-  let mark;
-
-  function paint() {
-    // The last line break of a block takes no room, unlike that of a text field.
-    colours.replaceChildren(coloured(code.value, keywords, mark), '\n');
-  }
-
-  // Runs one statement after the other. What was begun before a reload goes on.
-  let current;
-  async function run() {
-    stop.disabled = false;
-    said.textContent = '';
-    for (const one of runs) {
-      current = one;
-      const panel = document.createElement('section');
-      results.append(panel);
-      if (one.isHeld && !await released(one, panel)) break;
-      const state = await finish(one, panel).catch((error) => {
-        const refusal = document.createElement('p');
-        refusal.className = 'error';
-        refusal.textContent = error.message;
-        panel.replaceChildren(refusal);
-      });
-      if (state !== 'succeeded') break;
-    }
-    current = undefined;
-    stop.disabled = true;
-  }
-
-  /** Waits until the user says whether a statement shall run that another page has left. */
-  function released(one, panel) {
-    const [why, text, button] = ['p', 'pre', 'button'].map((name) => document.createElement(name));
-    why.textContent = 'This was to run when its node failed. It runs only once, even if it had been sent:';
-    text.textContent = [one.code, JSON.stringify(one.parameters)].filter(Boolean).join('\n');
-    button.textContent = 'Go on';
-    panel.replaceChildren(why, text, button);
-    return new Promise((done) => {
-      const decide = (isWanted) => () => {
-        delete one.isHeld;
-        panel.replaceChildren();
-        if (!isWanted) runs = runs.filter(({ job }) => job);
-        keepTyped();
-        done(isWanted);
-      };
-      button.addEventListener('click', decide(true));
-      stop.addEventListener('click', decide(false), { once: true });
-    });
-  }
-
-  async function finish(one, panel) {
-    const { session, pool, key, job, parameters } = one;
-    let statement = job ? { jobId: job } : await submit({ session, pool, key, code: one.code, parameters }, 'wait=1&rows=0');
-    one.job = statement.jobId;
-    keepTyped();
-    panel.dataset.page = `/statements/${one.job}`;
-    for (;;) {
-      await fill(panel).catch(lost);
-      if (ENDED.includes(statement.state)) break;
-      if (one.isCancelled) await cancel(one);
-      statement = await ask(`/api/v1/statements/${one.job}?wait=20&rows=0`);
-    }
-    markError(one, panel);
-    kept.clear();
-    said.textContent = `${one.job} ${statement.state}`;
-    return statement.state;
-  }
-
-  /** Marks in the editor what the page of the statement marks. */
-  function markError({ code: text, start }, panel) {
-    const marks = all('.source mark', panel);
-    // What was typed since may have moved it.
-    if (!marks.length || code.value.slice(start, start + text.length) !== text) return;
-    const before = document.createRange();
-    before.setStart(find('.source code', panel), 0);
-    before.setEndBefore(marks[0]);
-    const from = start + before.toString().length;
-    mark = [from, from + marks.map((part) => part.textContent).join('').length];
-    paint();
-  }
-
-  const cancel = ({ job }) => ask(`/api/v1/statements/${job}/cancel`, { method: 'POST' });
-
-  form.addEventListener('submit', async (event) => {
-    event.preventDefault();
-    if (current) said.textContent = 'Cancel what is running first, or wait.';
-    if (current || !form.reportValidity()) return;
-    const { selectionStart, selectionEnd, value } = code;
-    const isPart = selectionStart < selectionEnd;
-    let at = isPart ? selectionStart : 0;
-    const text = isPart ? value.slice(selectionStart, selectionEnd) : value;
-    const headers = { 'Content-Type': 'text/plain' };
-    const statements = await ask('/sql/split', { method: 'POST', headers, body: text }).catch(({ message }) => notice(message));
-    const [session, pool, given] = ['session', 'pool', 'parameters'].map((name) => form.elements.namedItem(name).value);
-    let parameters;
-    try {
-      parameters = given.trim() ? JSON.parse(given) : undefined;
-    } catch {
-      said.textContent = 'The parameters are no JSON.';
-      return;
-    }
-    runs = (statements ?? []).map((statement) => {
-      const start = value.indexOf(statement, at);
-      at = start + statement.length;
-      return { code: statement, parameters, start, session, pool, key: newKey() };
-    });
-    mark = undefined;
-    paint();
-    results.replaceChildren();
-    keepTyped();
-    run();
-  });
-  stop.addEventListener('click', () => {
-    current.isCancelled = true;
-    if (current.job) cancel(current).catch(({ message }) => notice(message));
-  });
-
-  // --- Completion
-
-  const KEPT_MS = 5 * 60_000;
-  /** Longer nobody waits for names before keywords are offered. */
-  const PATIENCE_MS = 150;
-  const kept = new Map();
-  /** The names of all tables, or of the columns of one, kept for some minutes or until a statement has ended. */
-  const names = (table) => listed(table === undefined ? {} : { table }).catch(() => []);
-  /** Throws an error for the user if the names are not known. */
-  function listed(what) {
-    const session = form.elements.namedItem('session').value || form.dataset.session;
-    const url = `/sql/names?${new URLSearchParams({ session, ...what })}`;
-    if (!(kept.get(url)?.until > Date.now())) {
-      const found = request(url, { headers: { Accept: 'application/json' } }).then(async (response) => {
-        if (response.ok) return response.json();
-        const { detail } = await response.json().catch(() => ({}));
-        throw new Error(detail ?? `The coordinator has answered with status ${response.status}`);
-      }, () => { throw new Error('The coordinator did not answer'); });
-      kept.set(url, { until: Date.now() + KEPT_MS, found });
-      found.then(({ length }) => length || kept.delete(url), () => kept.delete(url));
-    }
-    return kept.get(url).found;
-  }
-
-  async function candidates() {
-    const tables = await names();
-    const used = new Set(code.value.toLowerCase().match(/[\p{L}\w]+/gu));
-    const described = tables.filter((table) => used.has(table.toLowerCase())).slice(0, 5);
-    const columns = await Promise.all(described.map(names));
-    return [...new Set([...columns.flat(), ...tables])];
-  }
-
-  const prefix = () => code.value.slice(0, code.selectionStart).match(/[\p{L}_][\p{L}\w]*$/u)?.[0] ?? '';
-  let asked = 0;
-  async function complete(isWanted) {
-    const number = ++asked;
-    const begun = prefix();
-    const start = code.selectionStart - begun.length;
-    const isText = ['comment', 'string'].includes(letterAt(start)[0].parentElement.className);
-    if (!isWanted && (begun.length < 2 || isText)) {
-      close();
-      return;
-    }
-    const finding = candidates();
-    const isQuick = await Promise.race([finding.then(() => true), sleep(PATIENCE_MS)]);
-    if (!isQuick && number === asked) offer(begun, start, []);
-    const found = await finding;
-    if (number === asked && !chosen()) offer(begun, start, found);
-  }
-
-  /** Shows the words that may follow what was begun at a place. */
-  function offer(begun, start, found) {
-    const isLower = begun !== begun.toUpperCase();
-    const offered = [...found, ...[...keywords].map((word) => (isLower ? word.toLowerCase() : word))]
-      .filter((word) => word.toLowerCase().startsWith(begun.toLowerCase()) && word !== begun).slice(0, 10);
-    words.replaceChildren(...offered.map((word, index) => {
-      const option = document.createElement('li');
-      Object.assign(option, { id: `word-${index}`, role: 'option', textContent: word });
-      return option;
-    }));
-    words.hidden = !offered.length;
-    code.removeAttribute('aria-activedescendant');
-    const range = document.createRange();
-    range.setStart(...letterAt(start));
-    const [letter, field] = [range, words.parentElement].map((place) => place.getBoundingClientRect());
-    words.style.left = `${letter.left - field.left}px`;
-    words.style.top = `${letter.bottom - field.top}px`;
-  }
-
-  /** The node that shows a letter, and its place in it. */
-  function letterAt(offset) {
-    const texts = document.createTreeWalker(colours, NodeFilter.SHOW_TEXT);
-    let left = offset;
-    while (texts.nextNode() && left > texts.currentNode.length) left -= texts.currentNode.length;
-    return [texts.currentNode, left];
-  }
-
-  function close() {
-    asked += 1;
-    words.hidden = true;
-    code.removeAttribute('aria-activedescendant');
-  }
-  const chosen = () => find('[aria-selected="true"]', words);
-  function choose(option) {
-    chosen()?.removeAttribute('aria-selected');
-    option.setAttribute('aria-selected', 'true');
-    code.setAttribute('aria-activedescendant', option.id);
-  }
-  const quoted = (name) => (/^[\p{L}_][\p{L}\w]*$/u.test(name) ? name : `\`${name.replaceAll('`', '``')}\``);
-  function insert(text) {
-    code.focus();
-    // Old, and the only way that Ctrl+Z can take back.
-    document.execCommand('insertText', false, text);
-    close();
-  }
-  function accept(option) {
-    code.focus();
-    code.setSelectionRange(code.selectionStart - prefix().length, code.selectionStart);
-    insert(quoted(option.textContent));
-  }
-  words.addEventListener('mousedown', (event) => {
-    event.preventDefault();
-    if (event.target.role === 'option') accept(event.target);
-  });
-
-  // --- The catalog: a list is read when it is opened. A click on a table or a column writes its name into the text.
-
-  const TABLE_DEPTH = 3;
-  async function list(place, path) {
-    const items = document.createElement('ul');
-    try {
-      const found = await listed({ in: JSON.stringify(path) });
-      items.append(...found.map((name) => item([...path, name])));
-      if (!found.length) items.textContent = 'none';
-    } catch ({ message }) {
-      const [entry, again] = ['li', 'button'].map((tag) => document.createElement(tag));
-      Object.assign(again, { type: 'button', textContent: 'Try again' });
-      again.addEventListener('click', () => list(place, path));
-      entry.append(`${message} `, again);
-      items.append(entry);
-    }
-    find('ul', place)?.remove();
-    place.append(items);
-  }
-  function item(path) {
-    const [entry, name] = ['li', 'button'].map((tag) => document.createElement(tag));
-    Object.assign(name, { type: 'button', textContent: path.at(-1) });
-    if (path.length > TABLE_DEPTH) {
-      name.addEventListener('click', () => insert(quoted(path.at(-1))));
-      entry.append(name);
-      return entry;
-    }
-    const [details, summary] = ['details', 'summary'].map((tag) => document.createElement(tag));
-    if (path.length === TABLE_DEPTH) {
-      // Names in Spark's own catalog need no catalog.
-      const parts = path[0] === 'spark_catalog' ? path.slice(1) : path;
-      name.addEventListener('click', () => insert(parts.map(quoted).join('.')));
-      summary.append(name);
-    } else {
-      summary.textContent = path.at(-1);
-    }
-    details.append(summary);
-    details.addEventListener('toggle', () => details.open && list(details, path));
-    entry.append(details);
-    return entry;
-  }
-  const catalog = find('#catalog');
-  list(catalog, []);
-  form.elements.namedItem('session').addEventListener('change', () => list(catalog, []));
-
-  code.addEventListener('keydown', (event) => {
-    const { key, ctrlKey, metaKey } = event;
-    const isOpen = !words.hidden;
-    const options = [...words.children];
-    const index = options.indexOf(chosen());
-    if (key === 'Enter' && (ctrlKey || metaKey)) form.requestSubmit(find('#run'));
-    else if (key === ' ' && ctrlKey) complete(true);
-    else if (isOpen && key === 'ArrowDown') choose(options[(index + 1) % options.length]);
-    else if (isOpen && key === 'ArrowUp') choose(options.at(index < 1 ? -1 : index - 1));
-    else if (isOpen && key === 'Escape') close();
-    else if (isOpen && (key === 'Tab' || (key === 'Enter' && chosen()))) accept(chosen() ?? options[0]);
-    else return;
-    event.preventDefault();
-  });
-  code.addEventListener('blur', close);
-  code.addEventListener('input', ({ inputType }) => {
-    mark = undefined;
-    paint();
-    keepTyped();
-    if (inputType === 'insertText') complete(false);
-    else close();
-  });
-  form.addEventListener('change', keepTyped);
-
-  paint();
-  if (runs.length) run();
-}
-
 document.addEventListener('DOMContentLoaded', () => {
-  takeMoved();
+  takeFragment();
   // The login has no more use for it.
   if (!find('#main')) return;
   const theme = find('#theme');
@@ -769,8 +442,6 @@ document.addEventListener('DOMContentLoaded', () => {
   prepare(document);
   // An error page, as during an election, leaves the text for the page that will replace it.
   if (!find('.problem')) restoreTyped();
-  const editor = find('#editor');
-  if (editor) startEditor(editor);
   document.addEventListener('visibilitychange', () => {
     isSignedOut = false;
     follow();

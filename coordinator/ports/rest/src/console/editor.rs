@@ -1,18 +1,22 @@
-//! `/sql`: the SQL editor. `console.js` runs its statements over the REST API.
+//! `/sql`: the SQL editor. The JavaScript modules in `editor/` fill this page, and run statements over the REST API.
+
+use std::collections::HashSet;
 
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use libra_proto::registry::Mode;
+use libra_proto::registry::{Mode, StatementRecord};
 use libra_proto::secrets;
 use libra_proto::sql::{self, KEYWORDS};
 use libra_proto::types::{DEFAULT_GROUP, JobId, SessionId, UserName};
 use libra_service::{
-    NameQuery, Role, ServiceError, SessionFilter, StatementFilter, client_session_id,
+    ErrorCode, NameQuery, Role, ServiceError, SessionFilter, StatementFilter, client_session_id,
 };
 use maud::{Markup, html};
+use serde_json::{Value, json};
 use uuid::Uuid;
 
+use super::assets::{EDITOR_MODULES, EDITOR_STYLE};
 use super::page::Visit;
 use super::parts::{excerpt, job_link, state, time};
 use super::query::of_form;
@@ -23,6 +27,8 @@ use crate::routes::Head;
 /// Number of the user's most recent statements that the page shows.
 const HISTORY_LENGTH: usize = 20;
 const MAX_SESSIONS: usize = 100;
+/// Number of parts in the path of a schema: catalog and schema.
+const SCHEMA_DEPTH: usize = 2;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["job", "session", "pool"]);
@@ -30,74 +36,98 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let session = query.parsed::<SessionId>("session", "a session id");
     query.finish()?;
     let (services, caller) = (visit.api.services(), &visit.caller);
-    let earlier = match job {
-        Some(job) => Some(services.statements.statement(caller, job, None).await?),
-        None => None,
+    // The content of the tab that the URL asks for.
+    let opened = match job {
+        Some(job) => {
+            let statement = services.statements.statement(caller, job, None).await?;
+            let record = secrets::redact_statement(&statement.record);
+            Some(json!({
+                "name": job.to_string(), "code": record.code, "parameters": record.parameters, "pool": record.pool,
+                "session": caller.name_of_session(&record.session_id),
+            }))
+        }
+        None => session.map(|session| json!({ "session": String::from(session) })),
     };
-    let record = earlier
-        .as_ref()
-        .map(|earlier| secrets::redact_statement(&earlier.record));
-    let record = record.as_deref();
-    let session = session.map(String::from);
-    let of_record = || record.map(|it| caller.name_of_session(&it.session_id).to_owned());
-    let session = session.or_else(of_record);
+    let content = if visit.role() == Role::Viewer {
+        html! { h1 { "SQL editor" } p.empty { "Viewers run nothing." } }
+    } else {
+        html! {
+            link rel="stylesheet" href=(EDITOR_STYLE.path());
+            script type="module" src=(EDITOR_MODULES[0].path()) {}
+            noscript { p.empty { "The editor needs JavaScript. Without it, use " code { "libra sql" } "." } }
+            div.workbench {
+                h1.unseen { "SQL editor" }
+                div #work data-own="" data-opened=[opened.map(|it| it.to_string())] {
+                    (tab_bar())
+                    div #query role="tabpanel" {
+                        (form(&visit).await?)
+                        div #divider role="separator" tabindex="0" aria-orientation="horizontal"
+                            aria-label="Height of the SQL text" aria-valuenow="40" {}
+                        section #results aria-label="Results" {}
+                    }
+                }
+                section #catalog data-own="" aria-labelledby="catalog-title" {
+                    div.heading {
+                        h2 #catalog-title { "Catalog" }
+                        button #reload-catalog.flat type="button" { "Refresh" }
+                    }
+                    input #catalog-search type="search" aria-label="Search the catalog" placeholder="Search";
+                    div #tree role="tree" aria-labelledby="catalog-title" hidden {}
+                    p #catalog-status.muted role="status" {}
+                }
+                section.history { h2 { "Your last statements" } (history(&visit).await?) }
+            }
+        }
+    };
+    Ok(visit.page("SQL editor", "/sql", &content))
+}
+
+fn tab_bar() -> Markup {
+    html! {
+        div.tab-bar {
+            div #tabs role="tablist" aria-label="Queries" {}
+            button #new-tab.flat type="button" aria-label="New tab" title="New tab" { "+" }
+            button #rename-tab.flat type="button" title="F2 on the tab" { "Rename" }
+            button #close-tab.flat type="button" title="Delete on the tab" { "Close" }
+            button #share.flat type="button" { "Share" }
+        }
+    }
+}
+
+/// The controls, the SQL text, and the place for the parameters' fields.
+async fn form(visit: &Visit) -> Result<Markup, ServiceError> {
+    let (services, caller) = (visit.api.services(), &visit.caller);
     let own = own_session(caller.user()).to_string();
     let pools = services.pools.pools(caller).await?;
     let pools = pools.iter().map(|pool| pool.record.name.as_str());
     let pools: Vec<&str> = pools
         .filter(|pool| services.pools.may_use_pool(caller, pool))
         .collect();
-    let pool = record.map(|record| record.pool.clone());
-    let pool = pool.filter(|pool| pools.contains(&pool.as_str()));
-    let pool = pool.unwrap_or_else(|| services.pools.default_pool(caller));
-    let content = html! {
-        h1 { "SQL editor" }
-        @if visit.role() == Role::Viewer {
-            p.empty { "Viewers run nothing." }
-        } @else {
-            noscript { p.empty { "The editor needs JavaScript. Without it: " code { "libra sql" } } }
-            div.editor {
-                form #editor autocomplete="off" data-own="" data-keywords=(KEYWORDS) data-client=(own)
-                    data-session=[client_session_id(caller.user(), &own).map(String::from)] {
-                    div.controls {
-                        (sessions(&visit, session).await?)
-                        label {
-                            "Pool"
-                            select name="pool" {
-                                @for name in &pools {
-                                    option selected[*name == pool] { (name) }
-                                }
-                            }
-                        }
-                        label {
-                            "Parameters"
-                            input name="parameters" value=(record.map_or("", |record| record.parameters.as_str()))
-                                placeholder="[1] or {\"name\": 1}" title="JSON: a list for ?, an object for :name";
-                        }
-                        button #run.primary title="Ctrl+Enter" { "Run" }
-                        button #stop.danger type="button" disabled { "Cancel" }
-                        span #said role="status" {}
-                    }
-                    div.field {
-                        div.code {
-                            pre #colours aria-hidden="true" {}
-                            textarea #code name="code" autofocus aria-label="SQL" spellcheck="false" autocapitalize="off"
-                                aria-autocomplete="list" aria-controls="words" aria-describedby="keys" {
-                                // Browsers ignore the first line break in a textarea.
-                                "\n" (record.map_or("", |record| record.code.as_str()))
-                            }
-                        }
-                        ul #words role="listbox" aria-label="Completions" hidden {}
-                    }
-                    p #keys.muted { "Runs the selection, or all. Ctrl+Enter runs, Ctrl+Space completes names." }
-                }
-                div #results data-own="" {}
-                section.catalog #catalog data-own="" { h2 { "Tables" } }
-                section.history { h2 { "Your last statements" } (history(&visit).await?) }
+    let default_pool = services.pools.default_pool(caller);
+    Ok(html! {
+        form #editor autocomplete="off" data-keywords=(KEYWORDS) data-client=(own)
+            data-session=[client_session_id(caller.user(), &own).map(String::from)] {
+            div.toolbar {
+                button #run.primary title="Ctrl+Enter" { "Run" }
+                button #stop.danger type="button" disabled { "Cancel" }
+                (sessions(visit).await?)
+                label { "Pool" select #pool { @for name in &pools { option selected[*name == default_pool] { (name) } } } }
+                span #said role="status" {}
             }
+            div.code {
+                pre #line-numbers aria-hidden="true" {}
+                div.field {
+                    div.painted aria-hidden="true" { pre #colours {} }
+                    // `main.js` enables it. Text that was typed earlier would belong to no tab.
+                    textarea #code disabled aria-label="SQL" wrap="off" spellcheck="false" autocapitalize="off"
+                        aria-autocomplete="list" aria-controls="words"
+                        placeholder="Ctrl+Enter runs the selection, or all statements. Ctrl+Space completes names." {}
+                }
+                ul #words role="listbox" aria-label="Completions" hidden {}
+            }
+            div #parameters role="group" aria-label="Parameters" hidden {}
         }
-    };
-    Ok(visit.page("SQL editor", "/sql", &content))
+    })
 }
 
 /// Identifies the user's own session if `session.mode` is SHARED. All pages of the user share this session.
@@ -107,7 +137,7 @@ fn own_session(user: &UserName) -> Uuid {
 
 /// The form field that selects the session. If `session.mode` is ISOLATED, the user can enter the name of a new
 /// session.
-async fn sessions(visit: &Visit, chosen: Option<String>) -> Result<Markup, ServiceError> {
+async fn sessions(visit: &Visit) -> Result<Markup, ServiceError> {
     let services = visit.api.services();
     let all = SessionFilter::default();
     let page = services
@@ -144,18 +174,17 @@ async fn sessions(visit: &Visit, chosen: Option<String>) -> Result<Markup, Servi
         return Ok(html! {
             label {
                 "Session"
-                select name="session" title=(meaning) {
+                select #session title=(meaning) {
                     option value="" { "my own" }
                     option value="default" { (default) }
                 }
             }
         });
     }
-    let value = chosen.unwrap_or_else(first);
     Ok(html! {
         label {
             "Session"
-            input name="session" value=(value) list="sessions" required
+            input #session value=(first()) list="sessions" required
                 maxlength="128" pattern="[A-Za-z0-9][A-Za-z0-9._@\\-]*"
                 title="Letters, digits and . _ @ - only. A new name makes a new session.";
         }
@@ -191,11 +220,9 @@ async fn history(visit: &Visit) -> Result<Markup, ServiceError> {
 }
 
 /// Returns names for completion: the tables of a session, or the columns of a table. The parameter `in` names a
-/// catalog, schema or table as a JSON list. If `in` is given, returns the names inside that object.
-pub(super) async fn names(
-    State(api): State<Api>,
-    head: Head,
-) -> Result<Json<Vec<String>>, Problem> {
+/// catalog, schema or table as a JSON list. If `in` is given, returns the names inside that object. A name
+/// has a `type`: a column's data type, or in a schema `table`, `view` or `temporary view`. Otherwise `type` means nothing.
+pub(super) async fn names(State(api): State<Api>, head: Head) -> Result<Json<Vec<Value>>, Problem> {
     let mut query = head.query(&["session", "table", "in"]);
     let session = query.parsed::<SessionId>("session", "a session id");
     let table = query.text("table");
@@ -210,8 +237,45 @@ pub(super) async fn names(
         return Ok(Json(Vec::new()));
     };
     let caller = head.caller(&api);
-    let names = api.services().sessions.names(&caller, &session, &names);
-    Ok(Json(names.await?))
+    let sessions = &api.services().sessions;
+    let mut found = sessions.names(&caller, &session, &names).await?;
+    if let NameQuery::In(path) = names
+        && path.len() == SCHEMA_DEPTH
+    {
+        let views = NameQuery::Views(path);
+        let views: HashSet<_> = match sessions.names(&caller, &session, &views).await {
+            // Catalogs without views refuse the query.
+            Err(error) if error.code == ErrorCode::InvalidRequest => HashSet::new(),
+            views => views?.into_iter().collect(),
+        };
+        for entry in &mut found {
+            let kind = match (views.contains(entry), entry.1.is_empty()) {
+                (true, true) => "temporary view",
+                (true, false) => "view",
+                (false, _) => "table",
+            };
+            kind.clone_into(&mut entry.1);
+        }
+    }
+    let described = |(name, kind)| json!({ "name": name, "type": kind });
+    Ok(Json(found.into_iter().map(described).collect()))
+}
+
+/// Hides the secrets in a query before the browser stores it, or puts it into a link. The body has `code`, and the values
+/// of the parameters as `named` and `positional`.
+pub(super) async fn redact(_: Head, body: String) -> Json<Value> {
+    let query: Value = serde_json::from_str(&body).unwrap_or_default();
+    let code = query["code"].as_str().unwrap_or_default();
+    let has_secret = |parameters: &Value| {
+        let record = StatementRecord {
+            code: code.to_owned(),
+            parameters: parameters.to_string(),
+            ..StatementRecord::default()
+        };
+        secrets::redact_statement(&record).parameters != record.parameters
+    };
+    let has_secret = has_secret(&query["named"]) || has_secret(&query["positional"]);
+    Json(json!({ "code": secrets::redact(code), "hasSecretParameter": has_secret }))
 }
 
 /// Splits a script into statements, as `libra sql` does.

@@ -24,6 +24,22 @@ const DAY: Period = Period {
 };
 pub(super) const PERIODS: [(&str, Period); 2] = [("hour", HOUR), ("day", DAY)];
 
+impl Period {
+    pub(super) fn duration_ms(self) -> u64 {
+        self.steps * self.step_ms
+    }
+}
+
+pub(super) fn period_links(current: Period) -> Markup {
+    html! {
+        nav.views aria-label="Period of the charts and failures" {
+            @for (name, it) in PERIODS {
+                a href={ "/?period=" (name) } aria-current=[(it == current).then_some("true")] { "Last " (name) }
+            }
+        }
+    }
+}
+
 pub(super) async fn section(
     visit: &Visit,
     period: Period,
@@ -57,20 +73,10 @@ pub(super) async fn section(
     };
     let note = "statements, on average";
     Ok(html! {
-        section #load {
-            div.title {
-                h2 { "Load by pool" }
-                nav.views aria-label="Period of the charts" {
-                    @for (name, it) in PERIODS {
-                        a href={ "/?period=" (name) } aria-current=[(it == period).then_some("true")] { "Last " (name) }
-                    }
-                }
-            }
-            div.charts {
-                (chart("Running", note, Shape::StackedAreas, Unit::Count, &|it, at| average(it.running_ms, at)))
-                (chart("Waiting", note, Shape::StackedAreas, Unit::Count, &|it, at| average(it.waiting_ms, at)))
-                (chart("Time waited", "the longest wait", Shape::Lines, Unit::Milliseconds, &|it, _| it.longest_wait_ms as f64))
-            }
+        section.charts #load aria-label="Load by pool" {
+            (chart("With a slot", note, Shape::StackedAreas, Unit::Count, &|it, at| average(it.running_ms, at)))
+            (chart("Queued", note, Shape::StackedAreas, Unit::Count, &|it, at| average(it.waiting_ms, at)))
+            (chart("Queue time", "the longest", Shape::Lines, Unit::Milliseconds, &|it, _| it.longest_wait_ms as f64))
         }
     })
 }

@@ -1,4 +1,4 @@
-//! The locks of tables, on the pages `/spark` and `/servers`.
+//! The locks of tables, on the page `/servers`.
 
 use axum::extract::Form;
 use axum::response::Response;
@@ -11,11 +11,11 @@ use super::page::{Visit, redirect_to};
 use super::parts::{head, hidden, job_link, state, time};
 use crate::problem::Problem;
 
-pub(super) fn section(visit: &Visit, title: &str, locks: &[TableLock]) -> Markup {
+pub(super) fn section(visit: &Visit, locks: &[TableLock]) -> Markup {
     html! {
         section #locks {
-            h2 { (title) }
-            @if locks.is_empty() { p.muted { "Nobody holds a lock." } } @else {
+            h2 { "Table locks" }
+            @if locks.is_empty() { p.muted { "No table is locked." } } @else {
                 table.stacked {
                     (head(&[("Table or folder", ""), ("State", ""), ("Since", ""), ("Statement", ""), ("Owner", "")]))
                     tbody { @for lock in locks { (row(lock, visit.is_admin())) } }
@@ -77,7 +77,7 @@ pub(super) async fn release(
         .release_locks(&visit.caller, &form.owner)
         .await?
     {
-        return Ok(redirect_to("/spark"));
+        return Ok(redirect_to("/servers"));
     }
     let allowed = "a server or a batch that has locks; nothing was changed";
     Err(ServiceError::invalid("owner", form.owner, allowed).into())

@@ -1,5 +1,5 @@
-//! The web console: HTML pages at `/` of the REST address. `console.js` refreshes the pages and runs the SQL editor.
-//! Everything else works without JavaScript.
+//! The web console: HTML pages at `/` of the REST address. `console.js` refreshes the pages, and the modules in
+//! `editor/` run the SQL editor. Everything else works without JavaScript.
 //!
 //! **Invariant:** pages use only [`libra_service`], which checks the user's rights, and load no files from other
 //! servers. For clients that do not accept HTML, the pages do not exist (404).
@@ -10,6 +10,7 @@ mod batches;
 mod chart;
 mod edited;
 mod editor;
+mod faults;
 mod groups;
 mod listing;
 mod live;
@@ -24,12 +25,12 @@ mod pool_form;
 mod pools;
 mod problems;
 mod profile;
+mod promises;
 mod query;
 mod rights;
 mod servers;
 mod sessions;
 mod settings;
-mod spark;
 mod statement;
 mod statements;
 mod streams;
@@ -78,6 +79,10 @@ pub(crate) fn routes() -> Router<Api> {
             "/sql/split",
             post(editor::split).layer(DefaultBodyLimit::max(MAX_SCRIPT_BYTES)),
         )
+        .route(
+            "/sql/redact",
+            post(editor::redact).layer(DefaultBodyLimit::max(MAX_SCRIPT_BYTES)),
+        )
         .route("/sql/names", get(editor::names))
         .route("/pools", get(pools::show).post(pool_form::make))
         .route("/pools/{name}", post(pool_form::change))
@@ -87,7 +92,6 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/rights/reasons", get(rights::show_user))
         .route("/table", get(table::show))
         .route("/servers", get(servers::show))
-        .route("/spark", get(spark::show))
         .route("/locks/release", post(locks::release))
         .route("/usage", get(usage::show))
         .route("/usage.csv", get(usage::csv))

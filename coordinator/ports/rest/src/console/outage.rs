@@ -7,9 +7,9 @@ use libra_doctor::LOCAL_TOKEN_CHECK;
 use libra_service::ErrorCode;
 use maud::html;
 
-use super::overview::nodes;
 use super::page::error_page;
 use super::problems::is_page;
+use super::servers::nodes;
 use crate::Api;
 use crate::layers::authenticate::RequestCredentials;
 use crate::problem::Problem;

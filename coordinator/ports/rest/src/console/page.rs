@@ -37,7 +37,6 @@ const NAVIGATION: [(&str, &[Link]); 3] = [
             ("/pools", "Pools", None),
             ("/usage", "Usage", None),
             ("/servers", "Servers", Some(Role::Viewer)),
-            ("/spark", "Spark", Some(Role::Viewer)),
             ("/settings", "Settings", Some(Role::Viewer)),
         ],
     ),

@@ -87,6 +87,19 @@ pub(super) fn excerpt(text: &str) -> String {
     truncated(&words.join(" "), MAX_EXCERPT_CHARS)
 }
 
+/// The beginning of a statement's text, on one line.
+pub(super) fn code_excerpt(record: &StatementRecord) -> String {
+    excerpt(without_dbt_comment(&record.code))
+}
+
+/// The state of a statement. The API calls a started statement `running` even while it waits for a core or a lock.
+pub(super) fn statement_state(statement: &StatementSnapshot) -> Markup {
+    match statement.record.state() {
+        StatementState::Running if statement.waiting_for.is_some() => state("waiting"),
+        other => state(other.label()),
+    }
+}
+
 /// The class of an error and the first line of its message.
 pub(super) fn error_line(error: &StatementError) -> Markup {
     let first = error.message.lines().next().unwrap_or_default();
@@ -156,7 +169,7 @@ pub(super) fn statements(statements: &[StatementSnapshot]) -> Markup {
     html! {
         table.statements.stacked {
             (head(&[
-                ("Id, accepted", ""), ("State", ""), ("User, client", ""), ("Pool", ""), ("Duration", "number"),
+                ("Id", ""), ("Accepted", ""), ("State", ""), ("User, client", ""), ("Pool", ""), ("Duration", "number"),
                 ("Core time", "number"), ("Statement", ""),
             ]))
             tbody { @for statement in statements { (row(statement)) } }
@@ -169,32 +182,31 @@ fn row(statement: &StatementSnapshot) -> Markup {
     let job = statement.job();
     let (queued_ms, ran_ms) = times(record);
     let is_queued = record.state() == StatementState::Queued;
-    let text = excerpt(without_dbt_comment(&record.code));
+    let text = code_excerpt(record);
     let progress = statement
         .live
         .progress
         .filter(|it| record.state() == StatementState::Running && it.total_tasks > 0);
     html! {
         tr id=(job) {
-            td.short { (job_link(job)) " " small { (time(record.submitted_at_ms)) } }
-            td.short { (state(record.state().label())) }
-            td { (record.user) " " small { (client_of_statement(record)) } }
+            td.short { (job_link(job)) }
+            td { small { (time(record.submitted_at_ms)) } }
+            td.short { (statement_state(statement)) }
+            td.sent-by { (record.user) " " small { (client_of_statement(record)) } }
             td.short data-label="Pool" { (record.pool) }
             td.number title={ "waited " (duration(queued_ms)) ", ran " (duration(ran_ms)) } {
                 @if is_queued { span.muted { "waits " (duration(queued_ms)) } } @else { (duration(ran_ms)) }
             }
-            td.number data-label="Core time" {
+            td.number data-label="Core time" title=[statement.usage.as_ref().map(|it| format!("{} read", readable_bytes(it.read_bytes)))] {
                 @if record.reused_from().is_some() { span.muted { "reused" } }
-                @else if let Some(usage) = &statement.usage {
-                    (duration(usage.core_ms))
-                    @if usage.read_bytes > 0 { " " small { (readable_bytes(usage.read_bytes)) " read" } }
-                }
+                @else if let Some(usage) = &statement.usage { (duration(usage.core_ms)) }
             }
             td.text {
-                @if record.description.is_some() || !record.tags.is_empty() {
-                    span { (excerpt(record.description.as_deref().unwrap_or_default())) " " (tags(&record.tags)) }
+                div {
+                    @if let Some(description) = &record.description { (excerpt(description)) " " }
+                    (tags(&record.tags))
+                    @if !text.is_empty() { a href={ "/statements/" (job) } { code { (text) } } }
                 }
-                @if !text.is_empty() { a href={ "/statements/" (job) } { code { (text) } } }
                 @if let Some(error) = &record.error { (error_line(error)) }
                 @if record.written() == Written::Unknown { span.error { "It may have changed data." } }
                 @if let Some(why) = waiting(statement) { span.muted { "Waits: " (why) } }
@@ -208,9 +220,8 @@ fn row(statement: &StatementSnapshot) -> Markup {
     }
 }
 
-/// A horizontal bar. Each part has a CSS class and a width. Each mark has a CSS class and a position. Widths and
-/// positions are in percent.
-pub(super) fn bar(label: &str, parts: &[(&str, f64)], marks: &[(&str, f64)]) -> Markup {
+/// A horizontal bar. Each part has a CSS class, and a width in percent.
+pub(super) fn bar(label: &str, parts: &[(&str, f64)]) -> Markup {
     let mut left = 0.0;
     let placed = parts.iter().map(|(class, width)| {
         let from = left;
@@ -223,9 +234,6 @@ pub(super) fn bar(label: &str, parts: &[(&str, f64)], marks: &[(&str, f64)]) -> 
             rect.track width="100" height="10" {}
             @for (class, from, width) in placed {
                 rect class=(class) x=(format!("{from:.2}")) width=(format!("{width:.2}")) height="10" {}
-            }
-            @for (class, at) in marks {
-                rect class=(class) x=(format!("{:.2}", at.min(99.4))) width="0.6" height="10" {}
             }
         }
     }

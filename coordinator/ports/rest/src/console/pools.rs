@@ -9,7 +9,7 @@ use libra_service::{PoolName, PoolSnapshot};
 use maud::{Markup, html};
 
 use super::page::Visit;
-use super::parts::{bar, duration, head, percent, state};
+use super::parts::{duration, head, percent, state};
 use super::pool_form;
 use super::query::{of_form, statements_with, with_parameters};
 use crate::problem::Problem;
@@ -20,7 +20,14 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let changed = query.parsed::<PoolName>("change", "the name of a pool");
     let is_new = query.flag("new");
     query.finish()?;
-    let pools = visit.api.services().pools.pools(&visit.caller).await?;
+    // The overview counts a statement without a core as waiting, and this page must agree with it.
+    let pools = visit
+        .api
+        .services()
+        .cluster
+        .overview(&visit.caller, 0)
+        .await?
+        .pools;
     let content = html! {
         div.title {
             h1 { "Pools" }
@@ -96,37 +103,6 @@ fn table(pools: &[PoolSnapshot], may_change: bool) -> Markup {
     }
 }
 
-/// The slots that each pool uses and wants, for the overview.
-pub(super) fn summary(pools: &[PoolSnapshot], slots: u64) -> Markup {
-    let slots = slots.max(pools.iter().map(|pool| pool.load.running).sum());
-    html! {
-        table {
-            (head(&[("Pool", ""), ("Running", "number"), ("Waiting", "number"), ("Slots", "wide")]))
-            tbody {
-                @for pool in pools {
-                    @let (running, queued) = (pool.load.running, pool.load.queued);
-                    tr id={ "pool-" (pool.record.name) } {
-                        (name_and_load(pool))
-                        td.wide {
-                            (bar(
-                                &format!("{running} running and {queued} waiting, for {slots} slots"),
-                                &[("running", percent(running, slots)), ("queued", percent(queued, slots))],
-                                &[("share", percent(pool.record.min_share.into(), slots))],
-                            ))
-                        }
-                    }
-                }
-            }
-        }
-        p.legend {
-            span.key data-key="running" { "running" }
-            span.key data-key="queued" { "waiting" }
-            span.key data-key="share" { "minimum share" }
-            span.muted { "of " (slots) " slots" }
-        }
-    }
-}
-
 fn name_and_load(
     PoolSnapshot {
         record,
@@ -147,7 +123,7 @@ fn name_and_load(
         }
         td.number data-label="Waiting" {
             (load.queued)
-            @if *waiting_for_core > 0 { div { "and " (waiting_for_core) " for a core" } }
+            @if *waiting_for_core > 0 { " " small { (waiting_for_core) " for a core" } }
         }
     }
 }

@@ -103,7 +103,7 @@ fn rows(step: &PlanStep, profile: &Profile, is_slowest: bool) -> Markup {
                     @if index == 0 {
                         @let height = step.operators.len();
                         td.number rowspan=(height) { @if !profile.stages.is_empty() { (duration(step.time_ms)) } }
-                        td.share rowspan=(height) { (bar(&format!("{share:.0} %"), &[(colour, share)], &[])) }
+                        td.share rowspan=(height) { (bar(&format!("{share:.0} %"), &[(colour, share)])) }
                         (tasks(longest, height))
                     }
                 }

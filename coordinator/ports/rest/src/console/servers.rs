@@ -1,6 +1,7 @@
-//! `/servers`: the server groups, their servers, and why these came and went.
+//! `/servers`: the server groups with their Spark servers, the table locks, the promises, and the coordinators.
 
 use axum::response::Response;
+use libra_api::Node;
 use libra_proto::admin::{
     Server, ServerGroup, ServerGroupChange, ServerGroupKind, ServerGroupSample,
     ServerGroupSettings, TableLock,
@@ -9,11 +10,12 @@ use libra_service::SparkServer;
 use maud::{Markup, html};
 
 use super::chart::{Chart, Series, Shape, Unit};
-use super::locks;
 use super::page::Visit;
-use super::parts::{bar, excerpt, facts, head, percent, state, time};
+use super::parts::{bar, excerpt, facts, head, percent, state, time, word};
 use super::query::of_form;
+use super::{locks, promises};
 use crate::problem::Problem;
+use crate::routes::cluster::cluster;
 
 /// A chart begins with the group's first sample, but shows at most a day.
 const MAX_CHART_MS: u64 = 86_400_000;
@@ -21,8 +23,6 @@ const MAX_CHART_MS: u64 = 86_400_000;
 const LISTED_CHANGES: usize = 10;
 /// The list of all groups shows this many things that pin each server.
 const LISTED_PINS: usize = 3;
-/// The overview shows this many servers.
-const SUMMARY_SERVERS: usize = 10;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["group"]);
@@ -33,19 +33,30 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         Some(name) => vec![services.servers.server_group(&visit.caller, name).await?],
         None => services.servers.server_groups(&visit.caller).await?,
     };
-    // A server that Libra has given up is in no group any more, but its process may still run.
-    let mut stuck = services.servers.locks(&visit.caller).await?;
-    stuck.retain(TableLock::is_stuck);
+    let statuses = services.cluster.spark_servers(&visit.caller).await?;
+    let locks = services.servers.locks(&visit.caller).await?;
+    // A stuck lock blocks writers until an operator acts, so it comes first.
+    let has_stuck_lock = locks.iter().any(TableLock::is_stuck);
     let content = html! {
-        h1 { "Servers" }
-        @if !stuck.is_empty() { (locks::section(&visit, "Locks of servers that do not answer", &stuck)) }
-        @for it in &groups { (group(it, only.is_some(), services.core.now_ms())) }
+        div.title {
+            h1 { "Servers" }
+            nav.views aria-label="Sections" {
+                a href="#locks" { "Table locks (" (locks.len()) ")" }
+                a href="#promises" { "Promises" }
+                a href="#coordinators" { "Coordinators" }
+            }
+        }
+        @if has_stuck_lock { (locks::section(&visit, &locks)) }
+        @for it in &groups { (group(&visit, it, &statuses, only.is_some())) }
         p.muted { code { "libra admin server-groups" } " creates and changes server groups. A pool names its group." }
+        @if !has_stuck_lock { (locks::section(&visit, &locks)) }
+        (promises::section(&visit).await?)
+        section #coordinators { h2 { "Coordinators" } (nodes(&cluster(services.cluster.cluster()).nodes)) }
     };
     Ok(visit.page("Servers", "/servers", &content))
 }
 
-fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
+fn group(visit: &Visit, group: &ServerGroup, statuses: &[SparkServer], in_full: bool) -> Markup {
     let path = format!("/servers?group={}", group.name);
     let (changes, pins) = if in_full {
         (usize::MAX, usize::MAX)
@@ -53,7 +64,7 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
         (LISTED_CHANGES, LISTED_PINS)
     };
     let kind = match group.kind() {
-        ServerGroupKind::Elastic => "servers come and go with the load",
+        ServerGroupKind::Elastic => "autoscaling with the load",
         ServerGroupKind::Exclusive => "a server for each session or user",
         ServerGroupKind::Fixed | ServerGroupKind::Unspecified => "fixed servers",
     };
@@ -67,7 +78,15 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
     if group.kind() == ServerGroupKind::Elastic {
         known.push(("Parked sessions", html! { (group.parked_sessions) }));
     }
+    let is_launched = matches!(
+        group.kind(),
+        ServerGroupKind::Elastic | ServerGroupKind::Exclusive
+    );
+    known.extend(is_launched.then(|| ("Memory, as configured", memory(visit, group))));
     known.extend(group.settings.iter().flat_map(settings));
+    let servers = statuses
+        .iter()
+        .filter(|it| it.server.server_group == group.name);
     html! {
         section.card.group id={ "group-" (group.name) } {
             h2 { a href=(path) { (group.name) } " " span.muted { (kind) } }
@@ -80,13 +99,13 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
             @if group.servers.is_empty() { p.empty { "No server runs." } } @else {
                 table.servers.stacked {
                     (head(&[
-                        ("Server", ""), ("State", ""), ("Since", ""), ("Sessions", "number"), ("Running", "number"),
-                        ("Waiting", "number"), ("Reason", ""),
+                        ("Server", ""), ("State", ""), ("Version", ""), ("Executors", "number"), ("Cores in use", ""),
+                        ("Slots in use", ""), ("Queued", "number"), ("Sessions", "number"), ("Details", ""),
                     ]))
-                    tbody { @for it in &group.servers { (server(it, pins, &path)) } }
+                    tbody { @for it in servers { (server(it, is_launched, pins, &path)) } }
                 }
             }
-            (chart(&group.samples, now_ms))
+            (chart(&group.samples, visit.api.services().core.now_ms()))
             @if !group.changes.is_empty() {
                 h3 { "Changes" }
                 ul.changes { @for it in group.changes.iter().rev().take(changes) { (change(it, in_full)) } }
@@ -94,6 +113,19 @@ fn group(group: &ServerGroup, in_full: bool, now_ms: u64) -> Markup {
             }
         }
     }
+}
+
+/// The memory with which Libra launches the group's servers. Libra does not measure the memory in use.
+fn memory(visit: &Visit, group: &ServerGroup) -> Markup {
+    let spark = &visit.api.services().core.options().config.spark;
+    let own = group
+        .settings
+        .as_ref()
+        .map(|it| it.conf.clone())
+        .unwrap_or_default();
+    let conf = spark.launch.conf_of_driver(&spark.conf, &own);
+    let size = |key: &str| conf.get(key).map_or("Spark's default", String::as_str);
+    html! { "driver: " (size("spark.driver.memory")) ", executor: " (size("spark.executor.memory")) }
 }
 
 fn settings(settings: &ServerGroupSettings) -> Vec<(&'static str, Markup)> {
@@ -110,16 +142,30 @@ fn settings(settings: &ServerGroupSettings) -> Vec<(&'static str, Markup)> {
     known
 }
 
-fn server(server: &Server, max_pins: usize, group_path: &str) -> Markup {
+fn server(status: &SparkServer, is_launched: bool, max_pins: usize, group_path: &str) -> Markup {
+    let SparkServer {
+        server,
+        version,
+        cores,
+    } = status;
+    let in_use = |used: u32, total: u32| {
+        let text = format!("{used} of {total}");
+        html! { span.meter { (text) (bar(&text, &[("running", percent(used.into(), total.into()))])) } }
+    };
+    let unknown =
+        html! { span.muted title="The server has not reported this value to Libra" { "unknown" } };
     html! {
         tr id={ "server-" (server.id) } {
             th scope="row" { (server.id) }
             td { (state_of(server)) }
-            td { @if server.since_ms != 0 { (time(server.since_ms)) } }
+            td data-label="Version" { @if let Some(version) = version { (version) } @else { (unknown) } }
+            td.number data-label="Executors" { @if is_launched { (server.executors) } @else { (unknown) } }
+            td data-label="Cores in use" { @if let Some(it) = cores { (in_use(it.used, it.total)) } @else { (unknown) } }
+            td data-label="Slots in use" { (in_use(server.running, server.slots)) }
+            td.number data-label="Queued" { (server.waiting) }
             td.number data-label="Sessions" { (server.sessions) }
-            td.number data-label="Running" { (server.running) }
-            td.number data-label="Waiting" { (server.waiting) }
             td.text {
+                @if server.since_ms != 0 { span.muted { "Since " (time(server.since_ms)) } }
                 span { (excerpt(&server.reason)) }
                 @if !server.location.is_empty() { span.muted { "Location: " (server.location) "." } }
                 @if server.unreachable { span.error { "This node cannot use it." } }
@@ -175,7 +221,7 @@ fn chart(samples: &[ServerGroupSample], now_ms: u64) -> Markup {
 }
 
 /// A server that Libra cannot use is down, whatever the registry has recorded.
-fn state_of(server: &Server) -> Markup {
+pub(super) fn state_of(server: &Server) -> Markup {
     if server.unreachable {
         state("down")
     } else {
@@ -183,47 +229,22 @@ fn state_of(server: &Server) -> Markup {
     }
 }
 
-/// The servers of all groups, for the overview. Those that are down come first.
-pub(super) fn summary(mut servers: Vec<SparkServer>) -> Markup {
-    servers.sort_by_key(|it| !it.server.unreachable);
+/// A table of the coordinators.
+pub(super) fn nodes(nodes: &[Node]) -> Markup {
     html! {
-        @if servers.is_empty() { p.empty { "No server runs." } } @else {
-            table.stacked {
-                (head(&[
-                    ("Server", ""), ("State", ""), ("Server group", ""), ("Version", ""), ("Cores in use", ""),
-                    ("Slots in use", ""), ("Sessions", "number"),
-                ]))
-                tbody { @for it in servers.iter().take(SUMMARY_SERVERS) { (summary_row(it)) } }
+        table.stacked {
+            (head(&[("Node", ""), ("Address", ""), ("Role", ""), ("State", ""), ("Sessions", "number")]))
+            tbody {
+                @for node in nodes {
+                    tr id={ "node-" (node.node_id) } {
+                        td data-label="Node" { (node.node_id) }
+                        td { (node.http) }
+                        td { (word(node.role)) }
+                        td { (state(&word(node.state))) }
+                        td.number data-label="Sessions" { (node.sessions) }
+                    }
+                }
             }
-        }
-        @if servers.len() > SUMMARY_SERVERS { p { a href="/servers" { "All " (servers.len()) " servers" } } }
-    }
-}
-
-fn summary_row(
-    SparkServer {
-        server,
-        group,
-        slots,
-        version,
-        cores,
-    }: &SparkServer,
-) -> Markup {
-    let in_use = |used: u32, total: u32| {
-        let text = format!("{used} of {total}");
-        html! { span.meter { (text) (bar(&text, &[("running", percent(used.into(), total.into()))], &[])) } }
-    };
-    let unknown =
-        html! { span.muted title="Libra's plug-in in this server has not told it" { "unknown" } };
-    html! {
-        tr {
-            th scope="row" { (server.id) }
-            td { (state_of(server)) }
-            td data-label="Server group" { (group) }
-            td data-label="Version" { @if let Some(version) = version { (version) } @else { (unknown) } }
-            td data-label="Cores in use" { @if let Some(it) = cores { (in_use(it.used, it.total)) } @else { (unknown) } }
-            td data-label="Slots in use" { (in_use(server.running, *slots)) }
-            td.number data-label="Sessions" { (server.sessions) }
         }
     }
 }

@@ -24,8 +24,8 @@ use tokio_util::io::ReaderStream;
 
 use super::page::{Visit, redirect_to};
 use super::parts::{
-    SPARK_BUSY, SPARK_LOST, bar, duration, facts, job_link, percent, state, tags, time, times,
-    waiting,
+    SPARK_BUSY, SPARK_LOST, bar, duration, facts, job_link, percent, statement_state, tags, time,
+    times, waiting,
 };
 use super::pools::running_summary;
 use super::profile;
@@ -73,9 +73,16 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
     let profile = services.statements.kept_profile(&statement.record).await?;
     let sees_all = visit.role() != Role::User;
     let question = (!is_own).then(|| format!("Cancel a statement of {}?", record.user));
+    // SQLSTATE class 42 has the errors of parser and analyzer. Such a statement has no plan.
+    let is_invalid = record
+        .error
+        .as_ref()
+        .is_some_and(|it| it.sql_state.starts_with("42"));
+    let has_run = profile.is_some()
+        || (record.started_at_ms != 0 && !record.waits_after_skip() && !is_invalid);
     let content = html! {
         div.title data-final[statement.has_ended()] {
-            h1 aria-live="polite" { (job_link(statement.job())) " " (state(record.state().label())) }
+            h1 aria-live="polite" { (job_link(statement.job())) " " (statement_state(&statement)) }
             @if may_change && !statement.has_ended() {
                 @if record.cancel_requested_at_ms != 0 { span.muted { "is being cancelled" } } @else {
                     form method="post" action={ "/statements/" (statement.job()) "/cancel" } {
@@ -87,13 +94,21 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
                 a.button.again href={ "/sql?job=" (statement.job()) } { "Open in the editor" }
             }
         }
-        (sender(record))
-        (progress(&statement, others, sees_all))
+        (text(&record.code, record.error.as_ref()))
         @if let Some(sentence) = written_after_failure(record) { p #written { b { (sentence) } } }
         @if let Some(error) = &record.error { (failure(error)) }
+        (missing_of(&visit, record).await)
+        @if let Some(result) = &view.result {
+            section #result {
+                h2 { "Result " span.muted { (result.row_count) @if result.row_count == 1 { " row" } @else { " rows" } } }
+                @if statement.is_past { p.muted { "The rows are no longer kept." } }
+                @else if may_change { (table(statement.job(), result)) } @else { p.muted { "Only its user can read the result." } }
+            }
+        }
+        (progress(&statement, others, sees_all))
+        (sender(record))
         @if record.attempts > 1 { p #attempts { "Its first Spark server was lost. This is the second attempt." } }
         @if record.recovered { p #recovered { "Its Spark server was lost. Libra has found the commit in the table's log." } }
-        (missing_of(&visit, record).await)
         (streams::section(&visit, &view.job_id, &view.streams).await?)
         @if view.reused.is_some() {
             p #reuse {
@@ -104,15 +119,7 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
                 @else { ", because nothing that it reads has changed." }
                 @if let Some(usage) = &statement.usage { " That saved " (duration(usage.saved_core_ms)) " of core time." }
             }
-        } @else if record.started_at_ms != 0 && !record.waits_after_skip() { (profile::section(statement.job(), profile.as_ref())) }
-        (text(&record.code, record.error.as_ref()))
-        @if let Some(result) = &view.result {
-            section #result {
-                h2 { "Result " span.muted { (result.row_count) @if result.row_count == 1 { " row" } @else { " rows" } } }
-                @if statement.is_past { p.muted { "The rows are no longer kept." } }
-                @else if may_change { (table(statement.job(), result)) } @else { p.muted { "Only its user can read the result." } }
-            }
-        }
+        } @else if has_run { (profile::section(statement.job(), profile.as_ref())) }
         @if let Some(reason) = &view.not_reused { p.muted #reuse { "Not reused: " (reason) "." } }
         @if let Some(reason) = &view.no_shortcut { p.muted #shortcut { "No shortcut: " (reason) "." } }
         @if !statement.policies.is_empty() { (policies(&statement)) }
@@ -223,7 +230,7 @@ fn progress(statement: &StatementSnapshot, others: Option<String>, sees_all: boo
                     " " (progress.completed_tasks) " of " (progress.total_tasks) " tasks"
                 }
             }
-            (bar(&format!("waited {}, ran {}", duration(queued_ms), duration(ran_ms)), &shares, &[]))
+            (bar(&format!("waited {}, ran {}", duration(queued_ms), duration(ran_ms)), &shares))
             p.legend {
                 span.key data-key="queued" { "waited " (duration(queued_ms)) }
                 span.key data-key="running" { "ran " (duration(ran_ms)) }

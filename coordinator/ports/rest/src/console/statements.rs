@@ -6,19 +6,23 @@ use libra_api::Timestamp;
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
 use libra_service::clock::now_ms;
-use libra_service::{Role, ServiceError, StatementFilter};
+use libra_service::{Role, ServiceError, StatementFilter, StatementSnapshot};
 use libra_storage::history::{CONDITIONS, RunTime, STATES};
 use maud::{Markup, html};
 
+use super::faults::is_fault;
 use super::listing::PAGE_ROWS;
 use super::page::Visit;
 use super::parts::{bar, duration, head, hidden, percent, statements};
 use super::pools::running_summary;
 use super::query::{of_form, with_parameters};
+use super::streams;
 use crate::problem::Problem;
 
 /// Maximum number of users in the list of execution times.
 const MAX_USERS: usize = 1_000;
+/// The history cannot search for faults or wait reasons. So a list reads this many statements, and selects from them.
+pub(super) const SCANNED_STATEMENTS: usize = 500;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
@@ -33,10 +37,19 @@ struct Search {
 enum ListView {
     Newest,
     Longest,
+    Waiting,
+    Faults,
+    Streams,
     Users,
 }
 
-const VIEWS: [(&str, ListView); 2] = [("longest", ListView::Longest), ("users", ListView::Users)];
+const VIEWS: [(&str, ListView); 5] = [
+    ("longest", ListView::Longest),
+    ("waiting", ListView::Waiting),
+    ("faults", ListView::Faults),
+    ("streams", ListView::Streams),
+    ("users", ListView::Users),
+];
 
 impl Search {
     fn read(uri: &Uri) -> Result<Self, Problem> {
@@ -72,6 +85,20 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let pools = pools.iter().map(|pool| pool.record.name.as_str());
     let found = match search.view {
         ListView::Newest => newest(&visit, &search).await?,
+        ListView::Waiting => {
+            let states = [StatementState::Queued, StatementState::Running];
+            selected(&visit, &search, &states, |it| it.waiting_for.is_some()).await?
+        }
+        ListView::Faults => {
+            selected(&visit, &search, &[StatementState::Failed], |it| {
+                is_fault(&it.record)
+            })
+            .await?
+        }
+        ListView::Streams => html! {
+            p.muted { "The filters have no effect here." }
+            (streams::table(&streams::furthest_behind_first(&visit).await?))
+        },
         ListView::Longest => {
             let services = visit.api.services();
             let longest =
@@ -102,23 +129,18 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         }
     };
     let content = html! {
-        h1 { "Statements" }
-        (form(&search, &pools.collect::<Vec<_>>(), visit.role() != Role::User))
-        nav.views aria-label="Periods" {
-            @for (name, period, since_ms, until_ms) in periods(now_ms()) {
-                a data-period=(period) href=(with_parameters(uri, &[
-                    ("since", &moment(since_ms)),
-                    ("until", &moment(until_ms)),
-                    ("after", ""),
-                ])) { (name) }
+        div.title {
+            h1 { "Statements" }
+            nav.views aria-label="Views" {
+                (link("Newest first", ListView::Newest))
+                (link("Longest first", ListView::Longest))
+                (link("Waiting", ListView::Waiting))
+                (link("System failures", ListView::Faults))
+                (link("Streaming queries", ListView::Streams))
+                (link("Time by user", ListView::Users))
             }
-            a href="/statements" { "Clear filters" }
         }
-        nav.views aria-label="Views" {
-            (link("Newest first", ListView::Newest))
-            (link("Longest first", ListView::Longest))
-            (link("Time by user", ListView::Users))
-        }
+        (form(uri, &search, &pools.collect::<Vec<_>>(), visit.role() != Role::User))
         @if let Some(others) = others { p.muted { "Of all users " (others) "." } }
         section { (found) }
     };
@@ -144,13 +166,43 @@ async fn newest(visit: &Visit, search: &Search) -> Result<Markup, ServiceError> 
             h2 { "Batches" }
             (super::batches::table(&batches))
         }
+        (page_links(visit.head.uri(), search, page.next))
+    })
+}
+
+/// The newest statements in one of `states` that match the search and `is_wanted`.
+async fn selected(
+    visit: &Visit,
+    search: &Search,
+    states: &[StatementState],
+    is_wanted: fn(&StatementSnapshot) -> bool,
+) -> Result<Markup, ServiceError> {
+    let mut filter = search.filter.clone();
+    if filter.states.is_empty() {
+        filter.states = states.to_vec();
+    }
+    let services = visit.api.services();
+    let mut page = services
+        .statements
+        .statements(&visit.caller, &filter, search.after, SCANNED_STATEMENTS)
+        .await?;
+    page.statements.retain(is_wanted);
+    if page.statements.len() > PAGE_ROWS {
+        page.statements.truncate(PAGE_ROWS);
+        page.next = page.statements.last().map(StatementSnapshot::job);
+    }
+    Ok(html! { (statements(&page.statements)) (page_links(visit.head.uri(), search, page.next)) })
+}
+
+fn page_links(uri: &Uri, search: &Search, next: Option<JobId>) -> Markup {
+    html! {
         nav.pages aria-label="More" {
-            @if search.after.is_some() { a href=(with_parameters(visit.head.uri(), &[("after", "")])) { "Newest" } }
-            @if let Some(next) = page.next {
-                a rel="next" href=(with_parameters(visit.head.uri(), &[("after", &next.to_string())])) { "Older statements" }
+            @if search.after.is_some() { a href=(with_parameters(uri, &[("after", "")])) { "Newest" } }
+            @if let Some(next) = next {
+                a rel="next" href=(with_parameters(uri, &[("after", &next.to_string())])) { "Older statements" }
             }
         }
-    })
+    }
 }
 
 fn run_times(uri: &Uri, users: &[RunTime]) -> Markup {
@@ -168,7 +220,7 @@ fn run_times(uri: &Uri, users: &[RunTime]) -> Markup {
                         @let share = percent(user.ran_ms, total_ms);
                         tr id={ "user-" (user.user) } {
                             td { a href=(with_parameters(uri, &[("user", &user.user), ("show", "")])) { (user.user) } }
-                            td.wide { (bar(&format!("{share:.0} %"), &[("running", share)], &[])) }
+                            td.wide { (bar(&format!("{share:.0} %"), &[("running", share)])) }
                             td.number { (duration(user.ran_ms)) }
                             td.number { (user.statements) }
                             td.number { (user.failed) }
@@ -180,7 +232,7 @@ fn run_times(uri: &Uri, users: &[RunTime]) -> Markup {
     }
 }
 
-fn form(search: &Search, pools: &[&str], sees_others: bool) -> Markup {
+fn form(uri: &Uri, search: &Search, pools: &[&str], sees_others: bool) -> Markup {
     let filter = &search.filter;
     let state = filter.states.first();
     let time = |ms| match ms {
@@ -220,6 +272,16 @@ fn form(search: &Search, pools: &[&str], sees_others: bool) -> Markup {
                 (hidden("show", word))
             }
             button.primary { "Search" }
+            nav.views aria-label="Periods" {
+                @for (name, period, since_ms, until_ms) in periods(now_ms()) {
+                    a data-period=(period) href=(with_parameters(uri, &[
+                        ("since", &moment(since_ms)),
+                        ("until", &moment(until_ms)),
+                        ("after", ""),
+                    ])) { (name) }
+                }
+                a href="/statements" { "Clear filters" }
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Streaming queries, on the overview and on the pages of statements and batches.
+//! Streaming queries, in lists and on the pages of statements and batches.
 
 use std::cmp::Reverse;
 
@@ -51,8 +51,16 @@ pub(super) async fn section(
     })
 }
 
-/// Running streaming queries, those that are furthest behind first. Empty if there are none.
-pub(super) fn running(mut streams: Vec<ListedStream>) -> Markup {
+/// The running streaming queries that the caller may see.
+pub(super) async fn furthest_behind_first(
+    visit: &Visit,
+) -> Result<Vec<ListedStream>, ServiceError> {
+    let mut streams = visit
+        .api
+        .services()
+        .statements
+        .running_streams(&visit.caller)
+        .await?;
     let now_ms = now_ms();
     streams.sort_by_key(|it| {
         Reverse(
@@ -62,24 +70,49 @@ pub(super) fn running(mut streams: Vec<ListedStream>) -> Markup {
                 .max(it.progress.stalled_ms(now_ms)),
         )
     });
+    Ok(streams)
+}
+
+pub(super) fn table(streams: &[ListedStream]) -> Markup {
     html! {
-        @if !streams.is_empty() {
-            section #streams {
-                h2 { "Streaming queries" }
-                @if streams.len() > PAGE_ROWS { p.muted { "The " (PAGE_ROWS) " of " (streams.len()) " that are furthest behind." } }
-                table.stacked {
-                    (head(&[&COLUMNS[..], &[("Runs in", ""), ("User", ""), ("Pool", "")]].concat()))
-                    tbody { @for stream in streams.iter().take(PAGE_ROWS) { tr {
-                        @let list = if stream.part_of.parse::<BatchId>().is_ok() { "/batches/" } else { "/statements/" };
-                        (cells(&Stream::from(&stream.progress), Some(stream.progress.stalled_ms(now_ms))))
-                        td data-label="Runs in" { a href={ (list) (stream.part_of) } { (stream.part_of) } }
-                        td data-label="User" { (stream.user) }
-                        td data-label="Pool" { (stream.pool) }
-                    } } }
-                }
+        @if streams.is_empty() { p.empty { "No streaming query is running." } } @else {
+            @if streams.len() > PAGE_ROWS { p.muted { "The " (PAGE_ROWS) " of " (streams.len()) " that are furthest behind." } }
+            table.stacked {
+                (head(&[&COLUMNS[..], &[("Runs in", ""), ("User", ""), ("Pool", "")]].concat()))
+                tbody { @for stream in streams.iter().take(PAGE_ROWS) { tr {
+                    (cells(&Stream::from(&stream.progress), Some(stream.progress.stalled_ms(now_ms()))))
+                    td data-label="Runs in" { (statement_or_batch(stream)) }
+                    td data-label="User" { (stream.user) }
+                    td data-label="Pool" { (stream.pool) }
+                } } }
             }
         }
     }
+}
+
+/// One line for the overview.
+pub(super) fn brief_row(stream: &ListedStream) -> Markup {
+    let stalled_ms = stream.progress.stalled_ms(now_ms());
+    html! {
+        tr {
+            td.text { (stream.progress.name) }
+            td { (statement_or_batch(stream)) }
+            td.number {
+                @if stalled_ms >= SHOWN_STALL_MS { span.error { "stalled for " (duration(stalled_ms)) } }
+                @else if let Some(lag_ms) = stream.progress.lag_ms { "lag " (duration(lag_ms)) }
+            }
+        }
+    }
+}
+
+fn statement_or_batch(stream: &ListedStream) -> Markup {
+    let is_batch = stream.part_of.parse::<BatchId>().is_ok();
+    let list = if is_batch {
+        "/batches/"
+    } else {
+        "/statements/"
+    };
+    html! { a href={ (list) (stream.part_of) } { (stream.part_of) } }
 }
 
 /// `stalled_ms` is `None` if the query has ended.

@@ -141,7 +141,7 @@ fn table(by: &str, has_links: bool, sums: &[NamedUsage]) -> Markup {
                         tr {
                             th scope="row" { @if has_links { a href=(statements_with(by, name)) { (name) } } @else { (name) } }
                             @let text = format!("{share:.0} %");
-                            td { span.meter { (bar(&text, &[("running", share)], &[])) (text) } }
+                            td { span.meter { (bar(&text, &[("running", share)])) (text) } }
                             td.number data-label="Core time" { (duration(usage.core_ms)) }
                             td.number data-label="Read" { (readable_bytes(usage.read_bytes)) }
                             td.number data-label="Written" { (readable_bytes(usage.written_bytes)) }

@@ -81,7 +81,7 @@ impl Problem {
             }
             status if status.is_client_error() => (
                 ErrorCode::InvalidRequest,
-                "the request is not valid HTTP for this path; /swagger-ui shows what is",
+                "the request is not valid HTTP for this path; /swagger-ui shows the valid requests",
             ),
             _ => (ErrorCode::Internal, "internal error"),
         };

@@ -48,8 +48,7 @@ pub(crate) async fn token(
 ) -> Result<Response, Problem> {
     let (peer, services) = (Peer::of(&parts), api.services());
     if peer.kerberos.is_none() {
-        let detail =
-            "only a login with Kerberos gives a token; an administrator creates all others";
+        let detail = "only a login with Kerberos can get a token here; other tokens are created by an administrator";
         return Err(Problem::new(ErrorCode::Forbidden, detail));
     }
     let (token, ends_at_ms) = services.auth.login_token(&caller, "Kerberos login").await?;

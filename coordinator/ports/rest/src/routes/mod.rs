@@ -125,9 +125,8 @@ impl<S: Send + Sync> FromRequestParts<S> for AnyHead {
         let arrival = arrival.map_or_else(Instant::now, |Arrival(at)| *at);
 
         let caller = parts.extensions.get::<Caller>();
-        let caller = caller.ok_or_else(|| {
-            ServiceError::internal("a path of the API that nobody authenticates for")
-        })?;
+        let caller = caller
+            .ok_or_else(|| ServiceError::internal("this API path has no authenticated caller"))?;
         Ok(Self(Head {
             is_read: parts.method.is_safe(),
             uri: parts.uri.clone(),

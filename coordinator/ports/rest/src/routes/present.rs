@@ -125,7 +125,7 @@ async fn first_rows(
         // No error here: the statement has ended, and the client must not think that it failed and run it again.
         // A request for the missing rows returns the error.
         let job = snapshot.job();
-        tracing::warn!(job_id = %job, %error, "cannot read the result: the response has no rows");
+        tracing::warn!(job_id = %job, %error, "cannot read the result; responding without rows");
         Ok((no_rows()?, Some(0)))
     })
 }

@@ -164,7 +164,7 @@ async fn rows(
     let offset = query.number("offset", &(0..=MAX_ROWS), 0);
     let limit = query.number_opt("limit", &(1..=MAX_ROWS));
     if follows && (offset > 0 || limit.is_some()) {
-        query.refuse("follow", "no `offset` and no `limit` beside it");
+        query.refuse("follow", "only without `offset` and `limit`");
     }
     query.finish()?;
     let (caller, job) = (head.caller(api), path.job);

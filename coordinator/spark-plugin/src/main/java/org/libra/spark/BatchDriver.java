@@ -137,8 +137,7 @@ public final class BatchDriver {
       System.exit(0);
     }
     if (!admission.mayContinue()) {
-      LOG.info(
-          "Libra does not want this driver: another one runs the batch, or the batch has ended");
+      LOG.info("this driver is not needed: another one runs the batch, or the batch has ended");
       driver.stop();
       driver.leave();
       System.exit(0);
@@ -305,8 +304,7 @@ public final class BatchDriver {
   private Outcome endOf(int exitCode) {
     if (exitCode == BatchProgram.UNKNOWN_EXIT_CODE) {
       return new Outcome(
-          null,
-          List.of("its process has vanished. Look at what it has written before you run it again"));
+          null, List.of("its process has vanished. Check what it wrote before you run it again"));
     }
     return new Outcome(
         exitCode,

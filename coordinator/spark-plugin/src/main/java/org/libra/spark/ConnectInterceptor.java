@@ -174,7 +174,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (SessionStates.recordAndCheckIfMoving(message)) {
           isRefused = true;
           call.close(
-              Status.UNAVAILABLE.withDescription("the session moves to another server"),
+              Status.UNAVAILABLE.withDescription("the session is moving to another server"),
               new Metadata());
           return;
         }
@@ -278,7 +278,7 @@ final class ConnectInterceptor implements ServerInterceptor {
     for (String key : JOB_PROPERTIES) {
       if (conf.contains(key)) {
         LOG.warn(
-            "{}={} is ignored: it would hold for the jobs of all sessions", key, conf.get(key));
+            "{}={} is ignored: it would apply to the jobs of all sessions", key, conf.get(key));
         conf.remove(key);
       }
     }

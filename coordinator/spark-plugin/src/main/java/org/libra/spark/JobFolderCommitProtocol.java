@@ -375,7 +375,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       }
     } catch (IOException error) {
       throw new UncheckedIOException(
-          "the write has stopped, and may have changed a part of the files: " + error.getMessage(),
+          "the write has stopped, and may have changed some of the files: " + error.getMessage(),
           error);
     }
   }

@@ -76,7 +76,7 @@ public final class ServerDriver {
     long patienceMs = Long.parseLong(args[2]) * 1000;
     ServerDriver server = new ServerDriver(args[0], args[1], patienceMs);
     if (!server.isWanted(Report.starting(server.driver))) {
-      LOG.info("Libra does not want this driver: another one runs, or the session has ended");
+      LOG.info("this driver is not needed: another one runs, or the session has ended");
       System.exit(0);
     }
     Threads.startDaemon("libra-reports", server::reportDuringStart);
@@ -86,7 +86,7 @@ public final class ServerDriver {
     while (server.isWanted(server.running(context))) {
       // This loop needs no sleep, because the coordinator delays its answer to each report.
       if (context.isStopped()) {
-        LOG.error("the SparkContext has stopped: this driver is of no use any more");
+        LOG.error("the SparkContext has stopped: this driver exits");
         Runtime.getRuntime().halt(1);
       }
     }
@@ -204,7 +204,7 @@ public final class ServerDriver {
           Threads.sleep(STOP_WITHIN_MS);
           Runtime.getRuntime().halt(1);
         });
-    LOG.info("the session has ended, or Libra is gone: this server ends");
+    LOG.info("the session has ended, or Libra is unreachable: shutting down");
     session.stop();
     coordinators.post(path, Report.ended(driver), Response.class);
     System.exit(0);

@@ -194,7 +194,7 @@ final class Promises {
       if (conf.get(key + ".cache-enabled", "").equalsIgnoreCase("true")) {
         add(
             "off",
-            "sessions keep the tables of the Iceberg catalog " + setting._1(),
+            "sessions cache the tables of the Iceberg catalog " + setting._1(),
             "remove " + key + ".cache-enabled",
             FRESH);
       }
@@ -253,8 +253,8 @@ final class Promises {
     }
     add(
         "limited",
-        "a commit to a table of plain files, such as Parquet, moves them one by one. A reader"
-            + " meanwhile gets too few rows, on an object store for minutes",
+        "a commit to a table of plain files, such as Parquet, moves them one by one. A concurrent"
+            + " reader gets too few rows; on an object store this can last for minutes",
         "use Delta Lake or Iceberg for tables that are read while they are written"
             + " (deploy/docs/lake.md)",
         WHOLE);

@@ -63,13 +63,13 @@ public final class BatchLockReporter {
         answer = coordinators.post(path, report, RegistryResponse.class);
         if (answer == null) {
           if (!isCutOff) {
-            LOG.warn("no coordinator of Libra answers: writes wait before their commit");
+            LOG.warn("no coordinator is reachable: writes wait before they commit");
           }
           Thread.sleep(RETRY_PAUSE_MS);
         }
         isCutOff = answer == null;
       } catch (InterruptedException error) {
-        LOG.debug("this thread goes on, because no write could commit without it", error);
+        LOG.debug("ignoring an interrupt: writes need this thread to commit", error);
       }
     }
   }

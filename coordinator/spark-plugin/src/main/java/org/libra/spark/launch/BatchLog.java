@@ -109,7 +109,7 @@ public final class BatchLog {
       try {
         send(node.getKey(), node.getValue());
       } catch (IOException | InterruptedException | RuntimeException error) {
-        LOG.debug("node {} does not take the log", node.getKey(), error);
+        LOG.debug("cannot send the log to node {}", node.getKey(), error);
       }
     }
     return replicasWithFullLog().size() == receivers.size() && !receivers.isEmpty();

@@ -50,7 +50,7 @@ public final class BatchWatchdog {
     try {
       return new BatchWatchdog(builder.start().getOutputStream());
     } catch (IOException error) {
-      LOG.warn("nothing replaces this driver if it is killed", error);
+      LOG.warn("cannot start the watchdog that replaces this driver if it is killed", error);
       return noOp();
     }
   }
@@ -69,7 +69,7 @@ public final class BatchWatchdog {
       pipe.write('\n');
       pipe.close();
     } catch (IOException scriptWasKilled) {
-      LOG.debug("nobody waits for the end of this driver", scriptWasKilled);
+      LOG.debug("the watchdog of this driver has already exited", scriptWasKilled);
     }
   }
 }

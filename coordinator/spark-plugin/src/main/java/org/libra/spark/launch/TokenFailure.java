@@ -14,7 +14,7 @@ import org.apache.commons.lang3.exception.ExceptionUtils;
 public record TokenFailure(
     String problem, String cure, @JsonProperty("isRefusal") boolean isRefusal) {
   public static final String NO_KERBEROS = "hadoop.security.authentication is not kerberos";
-  public static final String NO_USER_NAME = "has @ or /, so it is no name of a Hadoop user";
+  public static final String NO_USER_NAME = "has @ or /, so it is not a valid Hadoop user name";
 
   private static final int MAX_CHARS = 500;
 
@@ -71,7 +71,7 @@ public record TokenFailure(
           new Cause(
               "failure to login|LoginException",
               false,
-              "start the KDC, and check its address in krb5.conf. Running statements go on until"
+              "start the KDC, and check its address in krb5.conf. Running statements continue until"
                   + " their tokens expire"),
           new Cause(
               "",

@@ -211,7 +211,7 @@ public final class LockRegistryClient {
       if (refusedGrants.remove(request)) {
         asking.forEach(lock -> lock.hasGrant = false);
         throw Errors.raise(
-            "LIBRA_SERVER_LOST", "08006", "Libra has given this attempt up, so it may not commit.");
+            "LIBRA_SERVER_LOST", "08006", "Libra has abandoned this attempt, so it cannot commit.");
       }
     }
     for (Lock lock : held) {

@@ -81,7 +81,7 @@ final class VolatileExpressions {
     // The children come first, so that the message names the cause.
     CollectionConverters.asJava(expression.children()).forEach(this::check);
     if (isVolatile(expression)) {
-      throw new NotReusable(expression.prettyName() + "() can give another value each time");
+      throw new NotReusable(expression.prettyName() + "() can return a different value each time");
     }
     if (expression instanceof TimeZoneAwareExpression zoned) {
       zoned.timeZoneId().foreach(zones::add);

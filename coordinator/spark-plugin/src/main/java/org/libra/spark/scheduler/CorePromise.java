@@ -82,7 +82,7 @@ final class CorePromise {
       reports.add(
           report(
               "limited",
-              "an idle Spark gives up all executors, and the reserved cores with them",
+              "an idle Spark releases all executors, including the reserved cores",
               "set spark.dynamicAllocation.minExecutors"));
     }
     if (preempts
@@ -91,8 +91,8 @@ final class CorePromise {
       reports.add(
           report(
               "limited",
-              "a preempted task first ends its batch of rows. With very large rows, the task reaper"
-                  + " can end the executor before that",
+              "a preempted task first finishes its batch of rows. With very large rows, the task"
+                  + " reaper can kill the executor before that",
               "if you have such rows, set spark.task.reaper.killTimeout=60s"));
     }
     return reports.isEmpty() ? List.of(new PromiseReport(PROMISE, "holds", "", "")) : reports;

@@ -191,7 +191,7 @@ final class SessionObjects {
     LogicalPlan plan = ViewFingerprint.withSeeds(view.plan().get(), fingerprint);
     if (!ViewFingerprint.matches(plan, fingerprint)) {
       throw new IllegalStateException(
-          "it could have other rows or columns, because what it reads has changed since it was"
+          "it could have different rows or columns, because its sources have changed since it was"
               + " created");
     }
     putView(name, new TemporaryViewRelation(view.tableMeta(), Option.apply(plan)));

@@ -243,7 +243,7 @@ final class SessionState {
         definition = Json.write(new RecordedCall(call.sql(), call.command(), found.fingerprint()));
       } catch (RuntimeException error) {
         LOG.warn("cannot take the fingerprint of {} {}", kind, name, error);
-        remove(kind, name, "another server could not tell whether it has the same one");
+        remove(kind, name, "another server could not verify that its copy is identical");
         return;
       }
       dependencies = SessionCalls.dependencies(name, definition);

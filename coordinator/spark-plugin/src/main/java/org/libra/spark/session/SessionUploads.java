@@ -96,7 +96,7 @@ final class SessionUploads {
         // Libra can ask for changes during an upload. The loss keeps the session here until its
         // end.
         noted.add(name);
-        log.setLoss(KIND + " " + name, "Spark does not have all of it");
+        log.setLoss(KIND + " " + name, "its upload to Spark is incomplete");
       } catch (IOException | GeneralSecurityException | RuntimeException error) {
         LOG.warn("cannot keep {}", name, error);
         log.setLoss(KIND + " " + name, String.valueOf(error.getMessage()));

@@ -1,0 +1,60 @@
+//! The SQL editor of the web console, with a real Spark.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use libra_tests::harness::{ADMIN_TOKEN, Cluster, Libra, SharedSpark, create_token};
+use serde_json::json;
+
+use super::{browse, browse_within, node_urls};
+
+/// The accessibility check is slow, and runs four times for each state of the editor.
+const ALL_FEATURES_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Runs a function of `editor.py` with one node that runs one statement at a time.
+async fn check_editor(function: &str) -> Result<()> {
+    let spark = SharedSpark::find()?;
+    let node = Libra::on(&spark.address).set("libra.scheduler.slots", 1);
+    let node = node.start().await?;
+    browse("editor", function, json!({ "nodes": [node.api.base()] })).await
+}
+
+#[tokio::test]
+async fn real_sql_runs_in_the_browser_and_is_downloaded_without_running_again() -> Result<()> {
+    check_editor("sql_runs_and_is_downloaded_without_running_again").await
+}
+
+#[tokio::test]
+async fn real_names_are_completed_while_others_have_all_slots() -> Result<()> {
+    check_editor("names_are_completed_while_others_run").await
+}
+
+#[tokio::test]
+async fn long_real_editor_features_work_and_are_accessible_in_both_themes() -> Result<()> {
+    let spark = SharedSpark::find()?;
+    let node = Libra::on(&spark.address).start().await?;
+    let given = json!({ "nodes": [node.api.base()] });
+    browse_within(ALL_FEATURES_TIMEOUT, "editor", "all_features", given).await
+}
+
+#[tokio::test]
+async fn real_editor_tabs_belong_to_one_user_and_logout_deletes_them() -> Result<()> {
+    let spark = SharedSpark::find()?;
+    let node = Libra::on(&spark.address).with_logins().start().await?;
+    let (ann, bob) = tokio::try_join!(
+        create_token(&node, ADMIN_TOKEN, "ann", None),
+        create_token(&node, ADMIN_TOKEN, "bob", None)
+    )?;
+    let given = json!({ "nodes": [node.api.base()], "tokens": { "ann": ann, "bob": bob } });
+    browse("editor", "tabs_belong_to_one_user", given).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn real_a_page_moves_to_another_node_when_its_own_dies() -> Result<()> {
+    let spark = SharedSpark::find()?;
+    let cluster = Cluster::on(&spark.address).start().await?;
+    let node = cluster.node(1)?;
+    let given =
+        json!({ "nodes": node_urls(&cluster), "killed": node.api.base(), "group": node.pid() });
+    browse("editor", "moves_when_its_node_dies", given).await
+}

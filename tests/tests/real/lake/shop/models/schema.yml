@@ -1,5 +1,0 @@
-version: 2
-models:
-  - name: orders
-    columns:
-      - {name: id, data_tests: [unique]}
