@@ -133,7 +133,7 @@ async fn errors_say_what_was_wrong_and_what_to_do_next() -> Result<()> {
     admin
         .script(
             "$ tokens create --user ann
-               this one protects nothing
+               this token protects nothing
              $ pools set doomed
                pool doomed was created",
         )
