@@ -127,7 +127,8 @@ impl Policies {
             report.require("leaks found", 1);
         } else {
             report.require("queries with rows", count / 4);
-            report.require("reused by coordinator", 1);
+            // The streams that the fixed cases end suspend shortcuts for ten minutes, longer than a short run takes.
+            report.require("reused by coordinator", count / 1_000);
         }
     }
 }
