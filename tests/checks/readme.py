@@ -235,7 +235,7 @@ def main():
                         command = text.splitlines()[0].split("#")[0].strip()
                         if dev:
                             dev.stop()
-                            command += WITH_LOGIN
+                            command += "" if page == POLICIES else WITH_LOGIN
                         if page == POLICIES:
                             environment.pop("LIBRA_TOKEN", None)
                             done.clear()

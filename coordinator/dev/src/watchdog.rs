@@ -51,6 +51,8 @@ pub(crate) fn start(
         } else {
             Stdio::piped()
         })
+        // The printed login sets this for PySpark. A Spark server that inherits it would demand the token from Libra.
+        .env_remove("SPARK_CONNECT_AUTHENTICATE_TOKEN")
         // Ctrl-C goes to the terminal's foreground group: the watchdog must not be in it.
         .process_group(0);
     for (name, value) in command.get_envs() {
