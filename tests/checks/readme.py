@@ -48,7 +48,8 @@ READY_WITHIN = 300
 # One command waits until Spark has started again.
 COMMAND_WITHIN = 300
 # `libra admin doctor` exits with 1 if it finds a problem, such as a slow disk of this machine.
-DOCTOR = """libra() { command libra "$@" || [[ "$1 $2 $?" == "admin doctor 1" ]]; }"""
+# With `exec`, the `$!` of a coordinator in the background is its own process.
+DOCTOR = """libra() { [[ $1 != serve ]] || exec libra "$@"; command libra "$@" || [[ "$1 $2 $?" == "admin doctor 1" ]]; }"""
 # Its arguments are Libra's address and the command that kills Spark.
 NOTEBOOK = """
 import os, sys
