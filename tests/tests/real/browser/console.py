@@ -151,7 +151,7 @@ def pools_and_tokens_are_made_on_their_pages(page, given):
     page.goto(f"{node}/pools")
     page.get_by_role("link", name="New pool").click()
     new = page.locator("#new-pool")
-    new.get_by_label("Name").fill("reports")
+    new.get_by_label("Name", exact=True).fill("reports")
     new.get_by_label("Weight").fill("3")
     new.get_by_role("button", name="Make").click()
     change = page.locator("#pool-reports").get_by_role("link", name="Change")
