@@ -23,7 +23,7 @@ def submit(node, code, wait=50, token=None, **more):
 def batches(page, given):
     node = given["nodes"][0]
     page.goto(node)
-    page.get_by_role("link", name="Batches", exact=True).click()
+    page.get_by_role("navigation").get_by_role("link", name="Batches", exact=True).click()
     expect(page.locator("#batch-2")).to_contain_text("LIBRA_PROGRAM_FAILED")
     page.get_by_role("link", name="failing.py").click()
     expect(page.locator("section.failure")).to_contain_text("ZeroDivisionError: division by zero")
