@@ -1,8 +1,8 @@
-//! What a caller needs to refuse replays.
+//! Identifies an accepted token, so that the caller can refuse its replays.
 //!
 //! The library's replay cache is a file of one machine, but a cluster needs a common one. So each login gets an empty
-//! file, and the tag that the library writes there identifies the token. A hash of the token would not: an attacker can
-//! change its unsigned parts.
+//! file, and the tag that the library writes there identifies the token. A hash of the token is not enough, because
+//! parts of a token are not signed.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -33,7 +33,7 @@ impl EmptyCache {
         format!("/proc/self/fd/{}", self.0.as_raw_fd()).into()
     }
 
-    /// The tag of the one token that the library has accepted with this cache.
+    /// Reads the tag of the accepted token. Fails unless the cache has exactly one record.
     pub(crate) fn into_tag(mut self) -> Result<Vec<u8>, Error> {
         let mut content = Vec::new();
         let read = self.0.read_to_end(&mut content);
@@ -50,8 +50,8 @@ impl EmptyCache {
     }
 }
 
-/// The library's time since the Unix epoch, and `clockskew` of `krb5.conf`. No function returns the latter, so this
-/// searches for the oldest time that the library accepts.
+/// Returns the library's time since the Unix epoch, and `clockskew` of `krb5.conf`. The library has no getter for the
+/// skew, so this searches for the oldest time that the library accepts.
 pub(crate) fn time_and_allowed_skew() -> Result<(Duration, Duration), Error> {
     let (library, mut context, mut now) = (library()?, null_mut(), 0);
     // SAFETY: the pointer is to a live value.

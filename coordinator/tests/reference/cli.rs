@@ -25,7 +25,7 @@ fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
     all.filter(|it| !it.is_hide_set() && it.get_name() != "help")
 }
 
-/// Describes a command and its subcommands. `level` is that of the heading.
+/// Describes a command and its subcommands. `level` is the depth of the Markdown heading.
 fn section(command: &Command, parent: &Command, level: usize) -> String {
     let name = command.get_bin_name().unwrap();
     let mut text = format!("\n{} {name}\n\n", "#".repeat(level));

@@ -2,8 +2,8 @@
 //!
 //! - `names`: which user a principal is. `cookie`: what HTTP clients send after their ticket. `keytab`: the node's keys.
 //!
-//! **Invariant:** a login needs no KDC. Calls of the library that can block never run on a thread of the async runtime, and only a few
-//! run at once for clients that are not logged in.
+//! **Invariant:** a login needs no KDC. Blocking calls of the library never run on a thread of the async runtime,
+//! and only a few run at once for clients that are not logged in.
 
 pub mod cookie;
 pub mod keytab;

@@ -12,7 +12,7 @@ use crate::{Caller, ClusterService, PoolSnapshot, ServiceError, StatementSnapsho
 #[derive(Debug, Clone)]
 pub struct Overview {
     pub totals: Totals,
-    /// Here a started statement that waits, for example for a core, counts in `load.queued` and not in `load.running`.
+    /// The load of each pool. A statement that waits for a core or a lock counts as queued, not as running.
     pub pools: Vec<PoolSnapshot>,
     /// One reason for each started statement that waits.
     pub blocked: Vec<WaitReason>,

@@ -38,7 +38,7 @@ pub enum NameQuery {
 }
 
 impl NameQuery {
-    /// Returns the SQL statement, and the indexes of the result columns with the names and with their details.
+    /// Returns the SQL statement, and the positions of two result columns: the name, and its details.
     fn to_sql(&self) -> (String, [usize; 2]) {
         let dotted = |path: &[String]| path.iter().map(|it| quoted(it)).collect::<Vec<_>>();
         let dotted = |path| dotted(path).join(".");

@@ -11,7 +11,8 @@ use crate::state::Registry;
 const MAX_TOKENS_OF_PRINCIPAL: usize = 20_000;
 
 impl Registry {
-    /// Whether the command would be applied now. A node asks first, so that a flood of replays causes no log entries.
+    /// Checks a login against the cache. A node calls this before it proposes the command,
+    /// so that a flood of replays causes no log entries.
     ///
     /// # Errors
     /// If the token was used before, or its principal has used too many.

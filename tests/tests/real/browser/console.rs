@@ -5,25 +5,17 @@ use libra_tests::harness::{ADMIN_TOKEN, Cluster, Libra, SharedSpark, create_toke
 use libra_tests::scene::stub;
 use serde_json::json;
 
-use super::{browse, node_urls};
+use super::{browse, browse_with_one_slot, node_urls};
 use crate::rights::with_local_drivers;
-
-/// Runs a function of `console.py` with one node that runs one statement at a time.
-async fn check_console(function: &str) -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.address).set("libra.scheduler.slots", 1);
-    let node = node.start().await?;
-    browse("console", function, json!({ "nodes": [node.api.base()] })).await
-}
 
 #[tokio::test]
 async fn long_real_statements_are_found_by_text_and_the_url_has_the_filters() -> Result<()> {
-    check_console("search_in_the_text_stays_in_the_url").await
+    browse_with_one_slot("console", "search_in_the_text_stays_in_the_url").await
 }
 
 #[tokio::test]
 async fn long_real_servers_and_pools_show_their_load() -> Result<()> {
-    check_console("load_of_servers_and_pools").await
+    browse_with_one_slot("console", "load_of_servers_and_pools").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,27 +32,27 @@ async fn long_real_the_overview_of_a_busy_cluster_fits_a_laptop() -> Result<()> 
 
 #[tokio::test]
 async fn long_real_a_statement_shows_its_times_and_profile() -> Result<()> {
-    check_console("where_the_time_went").await
+    browse_with_one_slot("console", "where_the_time_went").await
 }
 
 #[tokio::test]
 async fn real_progress_is_live_and_typed_text_stays() -> Result<()> {
-    check_console("progress_is_live").await
+    browse_with_one_slot("console", "progress_is_live").await
 }
 
 #[tokio::test]
 async fn long_real_pools_and_tokens_are_made_on_their_pages() -> Result<()> {
-    check_console("pools_and_tokens_are_made_on_their_pages").await
+    browse_with_one_slot("console", "pools_and_tokens_are_made_on_their_pages").await
 }
 
 #[tokio::test]
 async fn long_real_lists_stay_short_with_many_long_statements() -> Result<()> {
-    check_console("lists_stay_short").await
+    browse_with_one_slot("console", "lists_stay_short").await
 }
 
 #[tokio::test]
 async fn long_real_the_theme_follows_the_system_and_the_button() -> Result<()> {
-    check_console("the_theme_follows_the_system_and_the_button").await
+    browse_with_one_slot("console", "the_theme_follows_the_system_and_the_button").await
 }
 
 #[tokio::test]

@@ -6,27 +6,19 @@ use anyhow::Result;
 use libra_tests::harness::{ADMIN_TOKEN, Cluster, Libra, SharedSpark, create_token};
 use serde_json::json;
 
-use super::{browse, browse_within, node_urls};
+use super::{browse, browse_with_one_slot, browse_within, node_urls};
 
 /// The accessibility check is slow, and runs four times for each state of the editor.
 const ALL_FEATURES_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Runs a function of `editor.py` with one node that runs one statement at a time.
-async fn check_editor(function: &str) -> Result<()> {
-    let spark = SharedSpark::find()?;
-    let node = Libra::on(&spark.address).set("libra.scheduler.slots", 1);
-    let node = node.start().await?;
-    browse("editor", function, json!({ "nodes": [node.api.base()] })).await
-}
-
 #[tokio::test]
 async fn real_sql_runs_in_the_browser_and_is_downloaded_without_running_again() -> Result<()> {
-    check_editor("sql_runs_and_is_downloaded_without_running_again").await
+    browse_with_one_slot("editor", "sql_runs_and_is_downloaded_without_running_again").await
 }
 
 #[tokio::test]
 async fn real_names_are_completed_while_others_have_all_slots() -> Result<()> {
-    check_editor("names_are_completed_while_others_run").await
+    browse_with_one_slot("editor", "names_are_completed_while_others_run").await
 }
 
 #[tokio::test]

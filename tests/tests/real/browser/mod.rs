@@ -13,7 +13,7 @@ mod tour;
 use std::time::Duration;
 
 use anyhow::Result;
-use libra_tests::harness::Cluster;
+use libra_tests::harness::{Cluster, Libra, SharedSpark};
 use serde_json::{Value, json};
 
 use crate::common::{output_of, python};
@@ -26,6 +26,14 @@ const BROWSER_TIMEOUT: Duration = Duration::from_secs(100);
 /// The function gets Playwright's page and `given`. `given` must have `nodes`: the addresses of the coordinators.
 pub(crate) async fn browse(file: &str, function: &str, given: Value) -> Result<()> {
     browse_within(BROWSER_TIMEOUT, file, function, given).await
+}
+
+/// As [`browse`], with one node that runs one statement at a time.
+async fn browse_with_one_slot(file: &str, function: &str) -> Result<()> {
+    let spark = SharedSpark::find()?;
+    let node = Libra::on(&spark.address).set("libra.scheduler.slots", 1);
+    let node = node.start().await?;
+    browse(file, function, json!({ "nodes": [node.api.base()] })).await
 }
 
 async fn browse_within(limit: Duration, file: &str, function: &str, given: Value) -> Result<()> {
