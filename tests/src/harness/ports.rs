@@ -8,11 +8,12 @@
 //! process ends.
 
 use std::collections::VecDeque;
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
+use tokio::net::TcpSocket;
 
 const PORTS: Range<u16> = 20_000..32_000;
 const BLOCK_SIZE: u16 = 50;
@@ -37,6 +38,12 @@ pub fn free_ports(count: u16) -> Result<u16> {
     allocator.get_or_insert_default().take(count)
 }
 
+/// Binds without `SO_REUSEADDR`, as some servers do. They cannot use a port while connections of an earlier test
+/// are in `TIME_WAIT` on it.
+fn is_free(port: u16) -> bool {
+    TcpSocket::new_v4().is_ok_and(|socket| socket.bind((Ipv4Addr::LOCALHOST, port).into()).is_ok())
+}
+
 #[derive(Default)]
 struct Allocator {
     locks: VecDeque<UdpSocket>,
@@ -46,7 +53,6 @@ struct Allocator {
 
 impl Allocator {
     fn take(&mut self, count: u16) -> Result<u16> {
-        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
         for _ in PORTS {
             if self.unused.len() < usize::from(count) {
                 self.lock_block()?;
@@ -82,6 +88,7 @@ impl Allocator {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::net::{TcpListener, TcpStream};
 
     use super::*;
 
@@ -105,6 +112,17 @@ mod tests {
         allocator.unused.start = first;
         let next = allocator.take(3).unwrap();
         assert!(!(next..next + 3).contains(&(first + 1)), "{next}");
+    }
+
+    #[test]
+    fn a_port_with_a_connection_in_time_wait_is_not_free() {
+        let port = free_port().unwrap();
+        let server = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+        let client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
+        // The side that closes first keeps the connection.
+        drop(server.accept().unwrap());
+        drop((client, server));
+        assert!(!is_free(port));
     }
 
     #[test]
