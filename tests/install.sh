@@ -74,6 +74,12 @@ need_promtool() {
   need_program usr/bin/promtool prometheus
 }
 
+# Compares `.proto` files.
+need_buf() {
+  PATH="$PATH:$CACHE/buf/bin"
+  command -v buf >/dev/null || micromamba create --quiet --yes --prefix "$CACHE/buf" --channel conda-forge buf=1.66.0
+}
+
 need_nginx() {
   need_program usr/sbin/nginx nginx
   LIBRA_TEST_NGINX="$(command -v nginx)"

@@ -131,7 +131,7 @@ impl<K: Ord + Clone + Debug + Send + 'static, C: Child> Children<K, C> {
                 .await
                 .is_err()
             {
-                tracing::error!(name = ?freed, "tasks of the ended actor are still running");
+                tracing::error!(name = ?freed, "a component has stopped, but its background tasks are still running");
             }
             sleep(wait).await;
             let _ = supervisor.cast(message(freed));

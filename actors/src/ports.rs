@@ -220,7 +220,9 @@ pub enum StoreError {
     Unreadable { job: JobId, cause: String },
     /// The session has a newer epoch, and the owner under that epoch now writes this result. The refused call has
     /// changed neither the result file nor the statement.
-    #[error("result file of {job} is written under a newer epoch than {epoch}")]
+    #[error(
+        "the result file of {job} now belongs to a newer session owner; epoch {epoch} is out of date"
+    )]
     Superseded {
         job: JobId,
         /// The epoch of the writer that was refused.

@@ -161,7 +161,10 @@ async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), Bo
         };
         match registry.propose(command::Kind::RemoveServer(remove)).await {
             Proposed::Rejected(_) => {
-                tracing::warn!("{id} stays in its server group, which has no other server")
+                tracing::warn!(
+                    "this node's configuration file no longer lists the server {id} in its server group, but the \
+                     server is kept because the group has no other"
+                )
             }
             other => into_result("removing a server", other)?,
         }
@@ -172,7 +175,7 @@ async fn seed_servers(registry: &RaftRegistry, config: &Config) -> Result<(), Bo
         let (id, group) = (&server.id, server.group());
         if group != DEFAULT_GROUP || config.given.contains("spark.remote") {
             tracing::warn!(
-                "{id} is in this node's file, but not among the cluster's servers; to add it: \
+                "{id} is in this node's configuration file, but is not a server of the cluster; to add it: \
                  libra admin servers add {id} --server-group {group}"
             );
         }
@@ -201,7 +204,8 @@ async fn seed_server_groups(
         let remove = command::Kind::RemoveServerGroup(RemoveServerGroup { name: name.clone() });
         match registry.propose(remove).await {
             Proposed::Rejected(_) => tracing::warn!(
-                "the server group {name} is no longer in this node's file, but stays because it is in use"
+                "the server group {name} is no longer in this node's configuration file, but is kept because it \
+                 is in use"
             ),
             other => into_result("removing a server group", other)?,
         }
@@ -235,11 +239,11 @@ async fn seed_server_groups(
             Some(false)
                 if settings.has_addresses && !config.spark.server_groups.contains_key(name) => {}
             Some(false) => tracing::warn!(
-                "the server group {name} differs from this node's file; the cluster's settings apply. To change them: \
-                 libra admin server-groups set {name}"
+                "the server group {name} differs from this node's configuration file; the cluster's settings apply. \
+                 To change them: libra admin server-groups set {name}"
             ),
             None => tracing::warn!(
-                "the server group {name} of this node's file was refused by the cluster"
+                "the cluster refused the server group {name} from this node's configuration file"
             ),
         }
     }
@@ -265,7 +269,7 @@ fn warn_of_different_settings(registry: &RaftRegistry, config: &Config) {
     let command = libra_doctor::settings_set_command(values);
     let command = command.map(|command| format!("; to change the cluster: {command}"));
     tracing::warn!(
-        "the cluster's settings apply, not those in this node's file: {}{}",
+        "the cluster's settings apply, not those in this node's configuration file: {}{}",
         named.join(", "),
         command.unwrap_or_default()
     );
@@ -289,7 +293,7 @@ fn warn_of_different_pools(registry: &RaftRegistry, config: &Config) {
         tracing::warn!(
             ?file,
             registry = ?present,
-            "pools differ from this node's file; the cluster's pools apply"
+            "pools differ from this node's configuration file; the cluster's pools apply"
         );
     }
 }
@@ -304,7 +308,7 @@ fn warn_of_min_shares(registry: &RaftRegistry) {
             total,
             slots,
             "the minShares of all pools add up to more than the slots of a server; when all \
-             pools are busy, each gets a proportional part"
+             pools are busy, each gets slots in proportion to its minShare"
         );
     }
 }

@@ -109,7 +109,7 @@ fn nodes_only(certified: bool, mut request: Request<()>) -> Result<Request<()>, 
     let node = peer.and_then(Peer::node);
     if certified && node.is_none() {
         return Err(Status::unauthenticated(
-            "only nodes of this cluster can call this service, with a certificate of libra.tls.node-ca",
+            "this service is only for cluster nodes: the caller needs a certificate signed by libra.tls.node-ca",
         ));
     }
     if let Some(peer) = peer {
@@ -123,7 +123,7 @@ fn nodes_only(certified: bool, mut request: Request<()>) -> Result<Request<()>, 
 fn forwarded_only(certified: bool, request: Request<()>) -> Result<Request<()>, Status> {
     if request.metadata().get(HOPS).is_none() {
         return Err(Status::unauthenticated(
-            "this port is for other nodes: use the address in libra.node.admin",
+            "this port is only for traffic between nodes: use the address in libra.node.admin",
         ));
     }
     nodes_only(certified, request)

@@ -119,7 +119,7 @@ impl NodeLeases {
             (is_known, registry.has_untracked_operations(node_id))
         });
         if !is_known {
-            let reason = "the registry has no such start of the node with this secret";
+            let reason = "the crash report's boot id and secret do not match the registered node";
             return Err(Status::permission_denied(reason));
         }
         tracing::warn!(node_id = node_id.0, "a node has crashed");

@@ -252,7 +252,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: Libra has no copy of Ranger's policies, so it allows nothing on tables
+          summary: Libra has no copy of Ranger's policies, so it denies all access to tables
           description: "`libra admin doctor` shows the last error."
       - alert: LibraRangerCopyOld
         expr: min by (job) (libra_ranger_poll_age_seconds) > 900

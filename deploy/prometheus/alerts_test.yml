@@ -316,7 +316,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: "down", severity: "page"}
             exp_annotations:
-              summary: "Libra has no copy of Ranger's policies, so it allows nothing on tables"
+              summary: "Libra has no copy of Ranger's policies, so it denies all access to tables"
               description: '`libra admin doctor` shows the last error.'
   - name: LibraRangerCopyOld
     interval: 1m

@@ -172,7 +172,7 @@ def main():
     parser.add_argument("--terminal", action="store_true", default=sys.stderr.isatty(), help="draws each bar in one line")
     options = parser.parse_args()
     if {"delta", "iceberg"} <= set(options.parts):
-        parser.error("delta and iceberg: allowed is one of them, because each replaces Spark's catalog")
+        parser.error("choose either delta or iceberg, because each replaces Spark's catalog")
     refuse_second_format(options.home / "conf/spark-defaults.conf", options.parts)
     folder = options.home / "jars"
     wanted = [jar for part in options.parts for jar in jars_of(part, options.home)]

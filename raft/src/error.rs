@@ -7,8 +7,9 @@ use std::time::Duration;
 use libra_proto::types::NodeId;
 use thiserror::Error;
 
-const REJOIN: &str = "stop the node, move the directory away, and start it with an empty one so that it rejoins \
-     its cluster as a new learner; a cluster of one has to be restored from a copy";
+const REJOIN: &str = "stop the node, move its data directory aside, and start the node with an empty \
+    directory. It then rejoins its cluster as a new learner (non-voting member). A single-node cluster \
+    must be restored from a backup";
 
 /// Why a node cannot start.
 #[derive(Debug, Error)]
@@ -88,7 +89,7 @@ pub enum StartError {
     },
     /// The log store was emptied, so the node no longer knows which votes it has given.
     #[error(
-        "log store {path} is empty, but its marker expects the log of node {node} (at least \
+        "log store {path} is empty, but its marker file expects the log of node {node} (at least \
          {floor} entries): {REJOIN}"
     )]
     Emptied {
@@ -98,7 +99,7 @@ pub enum StartError {
         floor: u64,
     },
     /// The log store lacks a vote or log entries that it once had, according to the marker file.
-    #[error("log store {path} has {found}, but its marker expects {expected}: {REJOIN}")]
+    #[error("log store {path} has {found}, but its marker file expects {expected}: {REJOIN}")]
     Older {
         path: PathBuf,
         found: String,
@@ -118,12 +119,12 @@ pub enum StartError {
     },
     /// The node is missing in its own list of peers.
     #[error(
-        "node {node} is not among its peers {peers:?}: add its own entry, or correct the node's id"
+        "node {node} is not in libra.cluster.peers {peers:?}: add this node to the list, or correct its id"
     )]
     NotAmongPeers { node: NodeId, peers: Vec<NodeId> },
     /// The node's advertised address differs from the one in its list of peers.
     #[error(
-        "node {node} advertises `{advertised}`, but its entry among the peers is `{configured}`: \
+        "node {node} advertises `{advertised}`, but its entry in libra.cluster.peers is `{configured}`: \
          make them the same"
     )]
     OtherAddress {
@@ -132,7 +133,7 @@ pub enum StartError {
         configured: String,
     },
     /// Two nodes have the same address.
-    #[error("nodes {first} and {second} have the same address `{address}` among the peers")]
+    #[error("nodes {first} and {second} have the same address `{address}` in libra.cluster.peers")]
     AddressClash {
         address: String,
         first: NodeId,
@@ -265,7 +266,7 @@ pub enum FormError {
     #[error("not admitted to cluster `{cluster}`: {reason}")]
     Refused { cluster: String, reason: String },
     /// The node has not become a member in time.
-    #[error("not a member of the cluster after {limit:?}: {reason}")]
+    #[error("this node did not join the cluster within {limit:?}: {reason}")]
     TimedOut { limit: Duration, reason: String },
     /// The group has removed the node.
     #[error("node {node} has been removed from its cluster")]

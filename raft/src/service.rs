@@ -48,7 +48,7 @@ impl Sender {
     pub fn check(self, claimed: u64) -> Result<(), Status> {
         match self.0 {
             Some(sender) if sender.0 != claimed => Err(Status::permission_denied(format!(
-                "the message is from node {claimed}, but the certificate is of node {sender}"
+                "the message is from node {claimed}, but the certificate belongs to node {sender}"
             ))),
             _ => Ok(()),
         }
@@ -233,7 +233,7 @@ impl RaftRpc for Service {
         // A transfer of leadership ignores the lease of the previous leader. So it does not matter whether this node
         // has forgotten that leader.
         if !request.leadership_transfer && !succession.may_vote(inner.started.elapsed()) {
-            let reason = "this node has just started, and may have heard from a leader before";
+            let reason = "this node has just started and cannot vote yet: a leader's lease may still be valid";
             return Err(Status::unavailable(reason));
         }
         let converted = vote_request_from(&request).map_err(malformed)?;

@@ -51,7 +51,7 @@ pub enum Refusal {
     #[error("this node does not lead the cluster")]
     NotLeading,
     /// The registry does not contain the node, considers it down, or has another boot id for it.
-    #[error("this node's current process is not registered as up")]
+    #[error("the cluster considers this node down, or has not registered it since its last start")]
     NotRegistered,
     /// The lease has expired, and the node is being declared down.
     #[error("the node's lease has expired")]

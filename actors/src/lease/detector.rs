@@ -243,7 +243,11 @@ async fn declare(leader: LeaderHandle, down: DownNode) -> NodeId {
             tracing::info!(node_id, ?rejection, "node not declared down");
         }
         Proposed::Unknown(reason) => {
-            tracing::debug!(node_id, reason, "no answer to declaring the node down");
+            tracing::debug!(
+                node_id,
+                reason,
+                "the request to declare the node down got no response"
+            );
         }
     }
     sleep(DECLARATION_PAUSE).await;

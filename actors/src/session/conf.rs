@@ -166,14 +166,14 @@ impl DefaultConf {
                         server,
                         why,
                         "task-level pools are off: running statements share Spark's cores \
-                         regardless of their pools (coordinator/spark-plugin)"
+                         regardless of their pools; see coordinator/spark-plugin/README.md"
                     );
                 }
                 if let Some(why) = no_end_of_runaways(plugin.task_reaper) {
                     tracing::info!(
                         server,
                         why,
-                        "tasks that ignore a cancellation keep Spark's cores until they end"
+                        "Spark tasks that ignore a cancellation keep their cores until they finish"
                     );
                 }
             }

@@ -73,7 +73,7 @@ pub(super) fn handle(me: &Me, message: Message, state: &mut State) {
         }
         Message::Released => released(me, state),
         Message::NotOurs => {
-            me.stop(Some("the session has another owner or epoch".to_owned()));
+            me.stop(Some("the session was moved or reassigned".to_owned()));
         }
     }
 }
@@ -86,7 +86,7 @@ fn ours(me: &Me, state: &State) -> Option<SessionView> {
             && NodeId(view.session.owner_node) == state.ports.registry.node_id()
     });
     if view.is_none() {
-        me.stop(Some("the session has another owner or epoch".to_owned()));
+        me.stop(Some("the session was moved or reassigned".to_owned()));
     }
     view
 }

@@ -20,7 +20,7 @@ const FORM: &str = "`sc://host[:port]/;name=value;…`";
 
 /// A connection string that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("server address `{address}`: {field} `{value}` is not allowed: {allowed}")]
+#[error("server address `{address}`: {field} `{value}` is not allowed; allowed: {allowed}")]
 pub struct AddressError {
     /// The connection string without its parameters, because they may contain secrets.
     pub address: String,
@@ -71,7 +71,7 @@ impl ServerAddress {
             return Err(refuse(
                 "host",
                 "…",
-                "no user and no parameters before the `/`",
+                "only a host and a port before the `/`, without a user or parameters",
             ));
         }
         if !tail.is_empty() && !tail.starts_with(';') {
@@ -287,7 +287,7 @@ impl Parameters {
             .map(|text| size(&text))
             .transpose()?;
         if let Some(value) = take("session_id") {
-            let allowed = "nothing: the coordinator makes its session ids itself";
+            let allowed = "an address without session_id (Libra generates the ids)";
             return Err(("session_id".into(), value, allowed));
         }
         let token =
@@ -330,7 +330,7 @@ fn header(
         .ok()
         .filter(|_| !is_own);
     let key = key.ok_or_else(|| {
-        refuse("a known parameter, or the name of a text header outside gRPC's own `grpc-…`")
+        refuse("a known parameter, or a text header name that does not start with `grpc-`")
     })?;
     let value = MetadataValue::try_from(value).ok();
     Ok((

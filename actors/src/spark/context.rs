@@ -161,7 +161,7 @@ fn unusable_server(answer: &Result<AnalyzePlanResponse, Status>) -> Option<Unusa
             };
             (
                 format!("it runs Spark {version}, and Libra needs Spark 4.0 or later"),
-                "upgrade this Spark, or give Libra another server: libra admin servers add",
+                "upgrade this Spark, or add another server with: libra admin servers add",
             )
         }
         Ok(_) => return None,

@@ -155,7 +155,7 @@ impl SparkSession {
         // From now on, no statement can run with the id, even if this release fails.
         if let Err(error) = self.release(operation_id).await {
             tracing::debug!(operation_id, %error,
-                "cannot release the poisoned operation; Spark removes it by itself");
+                "cannot release the dummy operation sent to prevent a late start; Spark removes it by itself");
         }
         Ok(Poisoned::InTime)
     }

@@ -422,9 +422,9 @@ impl Client {
         if self.has_plugin() {
             return Ok(());
         }
-        let what = self.at_server("nobody checks rights");
+        let what = self.at_server("Libra cannot check privileges");
         let message = format!(
-            "{what}: Libra's plug-in is not installed in Spark, so the statement did not run"
+            "the statement did not run: {what}, because Libra's plug-in is not installed there"
         );
         Err(Status::failed_precondition(message))
     }

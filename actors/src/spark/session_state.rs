@@ -144,7 +144,7 @@ impl SparkSession {
 
 /// The error for a statement that has succeeded but whose changes to the session are unknown, because Spark was lost.
 pub fn unknown_changes(reason: &str) -> StatementError {
-    let message = "Spark was lost before it reported the statement's changes to the session";
+    let message = "Spark was lost before it reported how the statement changed the session";
     ErrorClass::OutcomeUnknown.error(format!("{message}: {reason}"))
 }
 

@@ -192,7 +192,8 @@ impl ResponseStream {
         } else if DataType::is_too_deep(schema) {
             let max = DataType::MAX_NESTING_LEVELS;
             SparkError::unreadable(&format!(
-                "the type of a column is nested too deeply: at most {max} levels of structs, arrays and maps"
+                "the type of a column is nested too deeply: Libra supports at most {max} levels of structs, arrays \
+                 and maps"
             ))
         } else {
             return Ok(());

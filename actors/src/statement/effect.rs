@@ -172,7 +172,7 @@ pub async fn end_of_failed(
     let changes = write.map(|it| it.changes);
     if changes == Some(VisibleChanges::InCommit) {
         let message = format!(
-            "the write has failed after its commit had begun: {}",
+            "the write failed after its commit had begun: {}",
             error.full_message()
         );
         return (Written::Unknown, ErrorClass::OutcomeUnknown.error(message));

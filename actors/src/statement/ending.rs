@@ -147,7 +147,7 @@ impl Runner {
         let changes = self.spark.state_changes(view.state.as_deref());
         let changes = changes.await.map_err(|error| error.error.message);
         if let Err(reason) = &changes {
-            tracing::debug!(job_id = %self.job(), reason, "the state of the session is unknown");
+            tracing::debug!(job_id = %self.job(), reason, "cannot read the session's state from Spark");
         }
         changes.map(Some)
     }
@@ -177,12 +177,12 @@ impl Runner {
                 }
                 Proposed::Unknown(reason) => {
                     tracing::debug!(job_id = %self.job(), reason,
-                        "end of the statement not committed yet");
+                        "the statement's outcome is not recorded yet");
                     if let Some(writer) = sealed.take()
                         && let Err(error) = writer.keep().await
                     {
                         tracing::warn!(job_id = %self.job(), %error,
-                            "cannot keep the result until the end of the statement is committed");
+                            "cannot keep the result while waiting for the statement's outcome to be recorded");
                     }
                     sleep(backoff).await;
                     backoff = (backoff * 2).min(Duration::from_secs(1));

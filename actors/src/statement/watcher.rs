@@ -366,7 +366,7 @@ fn with_lost_client(end: End, statement: &StatementRecord) -> End {
     let is_lost = statement.cancel_requested_at_ms != 0
         && sender.is_none_or(|it| it.client.is_empty())
         && forwarded.is_some_and(|it| it.left_at_ms != 0 || !it.reattachable);
-    let reason = "its client has gone, so Libra has stopped the statement";
+    let reason = "the client disconnected, so Libra stopped the statement";
     let error = match &end {
         (StatementState::Cancelled, _) if is_lost => ErrorClass::Interrupted.error(reason),
         (_, Some(error)) if is_lost && error.error_class == ErrorClass::OutcomeUnknown.name() => {
@@ -394,7 +394,7 @@ fn end_of_forgotten_write(statement: &StatementRecord, now_ms: u64) -> Option<En
     let may_be_forgotten =
         statement.forwarded.as_ref()?.is_finished || age_ms >= Limits::default().resend_within_ms;
     let error = ErrorClass::OutcomeUnknown
-        .error("Spark may have run the operation, but no longer knows how it ended");
+        .error("the operation may have run, but Spark has no record of its outcome");
     (may_be_forgotten && statement.can_write()).then_some((StatementState::Failed, Some(error)))
 }
 
@@ -413,7 +413,8 @@ fn end_of(state: OperationState) -> Option<End> {
         OperationState::Succeeded => Some((StatementState::Succeeded, None)),
         OperationState::Cancelled => Some((StatementState::Cancelled, None)),
         OperationState::Failed => {
-            let message = "the operation failed in Spark, and its client has not read the error";
+            let message =
+                "the operation failed in Spark; no details, as the client did not fetch them";
             Some((
                 StatementState::Failed,
                 Some(ErrorClass::ResultLost.error(message)),

@@ -213,9 +213,9 @@ async fn perform(me: &ActorRef<Message>, state: &mut State, step: Step) {
     match step {
         Step::Stop(part) => {
             if let Some(instance) = state.instances.get(&part) {
-                instance.actor.stop(Some(
-                    "this node is no longer the leader for that term".to_owned(),
-                ));
+                instance
+                    .actor
+                    .stop(Some("this node's term as leader has ended".to_owned()));
             }
         }
         Step::Start(part, term) => {

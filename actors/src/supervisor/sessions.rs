@@ -282,7 +282,7 @@ fn crashed(me: &Me, state: &mut State, actor: ActorId, error: &str) {
     tracing::error!(session_id = %id, error, "session actor keeps crashing; giving up");
     let policy = state.arguments.policy;
     let why = format!(
-        "its actor crashed more than {} times within {} s, last: {error}",
+        "Libra's handler for this session crashed more than {} times within {} s; last error: {error}",
         policy.intensity,
         policy.period.as_secs()
     );

@@ -9,7 +9,7 @@ use crate::Timestamp;
 /// Describes what [`parse_time`] accepts, for error messages.
 pub const ALLOWED_TIMES: &str = "a time such as 2026-08-23T10:15:30Z, 2026-08-23, yesterday or 24h";
 /// Describes what [`parse_duration`] accepts, for error messages.
-pub const ALLOWED_DURATIONS: &str = "a length of time such as 90s, 5m, 1h30m or 7d";
+pub const ALLOWED_DURATIONS: &str = "a duration such as 90s, 5m, 1h30m or 7d";
 
 /// The units of time: the names of each unit, and its length in seconds.
 const UNITS: [(&[&str], f64); 6] = [

@@ -42,12 +42,12 @@ pub enum ClientCommand {
 
 const SQL_EXIT_CODES: &str = "\
 Exit codes:
-  0    all statements succeeded. If the last result is incomplete, standard error has a warning
-  1    a statement failed or was refused, and has written nothing; or the result of a query cannot be written
+  0    all statements succeeded. If the last result is incomplete, a warning goes to standard error
+  1    a statement failed or was refused, and wrote no data; or the result of a query cannot be output
   2    wrong arguments
-  4    a statement may have written: it failed with `written: unknown`, or its end is not known. Look before you repeat it
-  5    a statement ran to its end, so do not repeat it. But its result is incomplete, and more statements follow or
-       --require-complete is given; or it failed with `written: yes`
+  4    a statement may have written data (`written: unknown`, or its outcome is unknown). Check before you repeat it
+  5    a statement took effect, so do not repeat it. Either it failed with `written: yes`, or its result is
+       incomplete. An incomplete result gives this code only with --require-complete or if more statements follow
   130  interrupted with Ctrl-C; the running statement is cancelled, unless it is too late
 After an error, the remaining statements are not run. The earlier ones keep their effects.
 
@@ -59,7 +59,7 @@ Examples:
   libra submit --class org.example.Job --pool etl --conf spark.executor.memory=4g job.jar
 
 Exit codes:
-  that of the program; 1 if it is unknown, or a request failed; 2 for wrong arguments
+  the program's exit code; 1 if that code is unknown or a request failed; 2 for wrong arguments
 Ctrl-C cancels the batch.";
 
 /// The whole command line, for tests.
@@ -149,7 +149,7 @@ pub struct UsageArguments {
     /// The first day (UTC), such as 2026-12-01 or 30d [default: 13 months ago].
     #[arg(long, value_name = "DAY", value_parser = utc_time)]
     pub(super) since: Option<Timestamp>,
-    /// The day (UTC) after the last one.
+    /// The end day (UTC), which is not included.
     #[arg(long, value_name = "DAY", value_parser = utc_time)]
     pub(super) until: Option<Timestamp>,
     /// The output format: a table for people, JSON or YAML for programs.

@@ -51,7 +51,7 @@ pub(crate) enum CallError {
         problem: Option<Box<Problem>>,
     },
     /// The response does not match the API.
-    #[error("{action}: the answer is not valid JSON from Libra")]
+    #[error("{action}: the response is not the JSON expected from Libra")]
     InvalidResponse {
         action: &'static str,
         source: serde_json::Error,
@@ -271,9 +271,9 @@ async fn refused(response: Response) -> CallError {
 
 fn advice(cause: &str) -> &'static str {
     if cause.contains("certificate") {
-        "name the CA of its certificate with --ca or LIBRA_CA"
+        "specify the CA of the server's certificate with --ca or LIBRA_CA"
     } else if cause.contains("InvalidContentType") {
-        "it has no TLS: begin the address with http://"
+        "the server does not use TLS: begin the address with http://"
     } else {
         "is `libra serve` running there? The address is set by --url or LIBRA_URL"
     }

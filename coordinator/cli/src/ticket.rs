@@ -25,7 +25,7 @@ pub(super) enum TicketError {
     NoResponse(#[from] reqwest::Error),
     #[error("the coordinator refuses the ticket: {0}")]
     Refused(String),
-    #[error("the server failed mutual authentication as {0}")]
+    #[error("Kerberos mutual authentication failed: the server did not prove that it is {0}")]
     NoProof(String),
 }
 

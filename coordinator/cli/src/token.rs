@@ -52,9 +52,9 @@ pub struct LoginArguments {
 pub(crate) enum TokenError {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    #[error("others can read {}: run chmod 600 on it", path.display())]
+    #[error("other users can read {}: run chmod 600 on it", path.display())]
     ReadableByOthers { path: PathBuf },
-    #[error("no token: a token must be one line of visible ASCII characters")]
+    #[error("invalid token: a token must be one line of visible ASCII characters")]
     Malformed,
     #[error("cannot store the token in {}", path.display())]
     NotStored { path: PathBuf, source: io::Error },

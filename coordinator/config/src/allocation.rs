@@ -255,7 +255,7 @@ fn ignored_parts(ignored: &BTreeMap<String, u64>) -> Option<String> {
     let elements: Vec<_> = PoolRecord::allocation_fields().map(|it| it.name).collect();
     (!named.is_empty()).then(|| {
         format!(
-            "has parts that are ignored, as Spark does: {}{more}{format}; a pool has <{}>",
+            "has parts that both Libra and Spark ignore: {}{more}{format}; a pool supports <{}>",
             named.join(", "),
             elements.join(">, <")
         )

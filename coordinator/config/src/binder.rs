@@ -118,7 +118,7 @@ impl Binder {
                 return;
             }
             Target::Section(first) => format!(
-                "`{}` is not allowed; allowed: keys below it, such as {}",
+                "`{}` is not allowed; allowed: nested keys instead of a value, such as {}",
                 assignment.shown(),
                 first.path
             ),

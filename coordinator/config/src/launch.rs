@@ -212,9 +212,9 @@ pub(super) fn launch_key(key: &str) -> Result<String, String> {
     // Operators may choose the ports of Spark's own connections, for example because of a firewall.
     let is_port = key.ends_with(".port") && !key.starts_with("spark.connect.");
     if !key.starts_with("spark.") || key.contains(|c: char| c.is_whitespace() || c.is_control()) {
-        Err("keys of Spark, such as spark.executor.memory".to_owned())
+        Err("Spark configuration keys, such as spark.executor.memory".to_owned())
     } else if is_own_key(key) && !is_port {
-        Err("no value, because Libra sets this key".to_owned())
+        Err("none; Libra sets this key, so remove it".to_owned())
     } else {
         Ok(key.to_owned())
     }
@@ -229,18 +229,18 @@ impl Launch {
     /// If sessions may never set this key, describes what is allowed instead. `None` = sessions may set the key.
     pub fn refusal(&self, key: &str) -> Option<String> {
         if is_own_key(key) {
-            return Some("no value, because Libra sets this key".to_owned());
+            return Some("none; Libra sets this key, so remove it".to_owned());
         }
         // Settings of Hadoop can name files too, such as those with the tokens of other users.
         let is_of_hadoop = self.hadoop.runs_as_user() && key.starts_with("spark.hadoop.");
         if is_of_hadoop || FILE_KEYS.iter().any(|pattern| matches(pattern, key)) {
-            let allowed = "no value, because Spark would read files of Libra's machine; an operator can set \
-                           it in spark.launch.config";
+            let allowed = "none; this key would let Spark read files on Libra's host. Only an operator can \
+                set it in spark.launch.config";
             return Some(allowed.to_owned());
         }
         if key == "spark.pyspark.driver.python" {
             let allowed =
-                "no value, because the driver runs no Python; allowed: spark.pyspark.python";
+                "none; the driver does not run Python, so use spark.pyspark.python instead";
             return Some(allowed.to_owned());
         }
         self.refusal_by_operator(key)
@@ -249,7 +249,7 @@ impl Launch {
     fn refusal_by_operator(&self, key: &str) -> Option<String> {
         let pattern = self.refuse.iter().find(|pattern| matches(pattern, key))?;
         Some(format!(
-            "no value, because spark.launch.refuse has `{pattern}`"
+            "none; this key matches `{pattern}` in spark.launch.refuse, so remove it"
         ))
     }
 
@@ -330,9 +330,9 @@ mod tests {
             ("spark.connect.grpc.binding.port", Some("Libra sets")),
             ("spark.connect.authenticate.token", Some("Libra sets")),
             ("spark.plugins", Some("Libra sets")),
-            ("spark.files", Some("files of Libra's machine")),
-            ("spark.jars.ivySettings", Some("files of Libra's machine")),
-            ("spark.yarn.dist.files", Some("files of Libra's machine")),
+            ("spark.files", Some("files on Libra's host")),
+            ("spark.jars.ivySettings", Some("files on Libra's host")),
+            ("spark.yarn.dist.files", Some("files on Libra's host")),
             ("spark.hadoop.fs.s3a.endpoint", None),
             ("spark.executor.extraClassPath", Some("`spark.*.extra*`")),
             ("spark.yarn.queue", Some("`spark.yarn.*`")),

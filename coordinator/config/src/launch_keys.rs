@@ -102,9 +102,9 @@ const AROUND_LIMITS: [(&str, &str); 8] = [
 
 /// Why a setting is ignored, if it names Spark's own commit protocol; `None` for all other settings.
 pub fn ignored_commit_protocol(key: &str, value: &str) -> Option<&'static str> {
-    DEFAULT_PROTOCOLS
-        .contains(&(key, value.trim()))
-        .then_some("Libra's protocol lets several programs write a table safely")
+    DEFAULT_PROTOCOLS.contains(&(key, value.trim())).then_some(
+        "Libra uses its own commit protocol, which makes concurrent writes to a table safe",
+    )
 }
 
 impl Launch {
@@ -135,11 +135,11 @@ impl Launch {
         let is_refused_by_default =
             |it: &String| ONLY_FOR_SESSIONS.contains(&it.as_str()) && matches(it, key);
         if is_own_key(key) || ["spark.remote", "spark.pyspark.driver.python"].contains(&key) {
-            Some("Libra decides them")
+            Some("Libra sets them")
         } else if self.is_for_other_manager(key) {
             Some("they are for another cluster manager")
         } else if self.refuse.iter().any(is_refused_by_default) {
-            Some("only an operator sets them for sessions")
+            Some("only an operator can set them for sessions")
         } else {
             None
         }
@@ -157,15 +157,18 @@ impl Launch {
             refused.find(|it| !ONLY_FOR_SESSIONS.contains(&it.as_str()) && matches(it, key));
         if let Some(pattern) = refused {
             return Some(format!(
-                "no value, because spark.launch.refuse has `{pattern}`"
+                "none; this key matches `{pattern}` in spark.launch.refuse, so remove it"
             ));
         }
         if self.hadoop.runs_as_user() && SPARK_LOGIN_KEYS.contains(&key) {
-            return Some("no value, because a batch reaches Hadoop as its user".to_owned());
+            return Some(
+                "none; a batch accesses Hadoop as the user who submitted it, so remove this key"
+                    .to_owned(),
+            );
         }
         if matches("spark.kubernetes.*.volumes.hostPath.*", key) {
-            let allowed = "no value, because the program could read all files of the machine; an operator can \
-                           set it in spark.launch.config";
+            let allowed = "none; this key would let the program read any file on the host, so remove it. An \
+                operator can set it in spark.launch.config";
             return Some(allowed.to_owned());
         }
         let limit = |part: &str| self.limits.keys().find(|limit| limit.contains(part));
@@ -178,12 +181,13 @@ impl Launch {
             let sets_heap = ["-Xmx", "MaxHeapSize"].iter().any(|it| value.contains(it));
             let limit = limit(&format!("{process}.memory")).filter(|_| sets_heap)?;
             return Some(format!(
-                "options without the size of the heap, because {limit} is limited"
+                "options that do not set the heap size, because {limit} is limited"
             ));
         }
         let mut around = AROUND_LIMITS.iter().filter(|(it, _)| matches(it, key));
         let limit = around.find_map(|(_, part)| limit(part))?;
-        (!self.limits.contains_key(key)).then(|| format!("no value, because {limit} is limited"))
+        (!self.limits.contains_key(key))
+            .then(|| format!("none; this key would bypass the limit on {limit}, so remove it"))
     }
 }
 

@@ -186,7 +186,9 @@ impl Launch {
             _ => return None,
         };
         let is_limited = self.limits.contains_key(limited);
-        is_limited.then(|| format!("no value, because {limited} is limited: set {instead}"))
+        is_limited.then(|| {
+            format!("none; this key would bypass the limit on {limited}. Set {instead} instead")
+        })
     }
 }
 

@@ -19,6 +19,7 @@ mod keys;
 mod launch;
 mod launch_keys;
 mod launch_limits;
+pub mod listeners;
 mod load;
 mod locked_settings;
 mod parse;

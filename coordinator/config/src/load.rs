@@ -212,7 +212,7 @@ fn is_other(name: &str) -> bool {
 fn unknown_variable(name: &str) -> String {
     let path = name.to_lowercase().replace('_', ".");
     let hint = nearest(&path)
-        .map(|key| format!("; did you mean the variable of {key}?"))
+        .map(|key| format!("; did you mean the variable that sets {key}?"))
         .unwrap_or_default();
     format!("environment variable {name} is not a setting of Libra and was ignored{hint}")
 }

@@ -211,7 +211,9 @@ pub(super) fn local_file(text: &str) -> Result<std::path::PathBuf, Allowed> {
     };
     let local = local.filter(|local| !local.trim_matches('/').is_empty());
     local
-        .ok_or_else(|| format!("{allowed}, with three slashes: a host there is not a local file"))
+        .ok_or_else(|| {
+            format!("{allowed}, with three slashes; a URI with a host name is not a local file")
+        })
         .and_then(|local| path(&format!("/{local}")))
 }
 

@@ -129,13 +129,15 @@ impl Placeholders {
             let value = self.text(value, replacement, depth + 1);
             // The original error is not shown, because it may contain a part of a secret.
             return value.map_err(|_| {
-                format!("the value of `{name}` has a placeholder that cannot be resolved; write \\${{ for the text ${{")
+                format!(
+                    "the value of `{name}` has a placeholder that cannot be resolved; escape a literal ${{ as \\${{"
+                )
             });
         }
         match default {
             Some(default) => self.text(default, replacement, depth + 1),
             None => Err(format!(
-                "the environment variable `{name}` is not set; allowed: set it, or give a default as in \
+                "the environment variable `{name}` is not set; set it, or give a default as in \
                  ${{{name}:default}}"
             )),
         }

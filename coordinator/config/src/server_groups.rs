@@ -125,7 +125,7 @@ pub fn set(
 fn allowed_keys() -> String {
     let keys: Vec<_> = ServerGroupSettings::text_fields().map(Field::key).collect();
     format!(
-        "{}, addresses or config below the name of a group",
+        "these keys under a group's name: {}, addresses, config",
         keys.join(", ")
     )
 }
@@ -182,7 +182,7 @@ pub fn check(config: &Config, settings: &ServerGroupSettings) -> Result<(), Inva
     }
     let for_level = format!("launcher, because sharing is {}", sharing.label());
     require(!sharing.is_exclusive(), "source", &"addresses", &for_level)?;
-    let for_settings = "launcher, unless sharing and slots are the only other settings";
+    let for_settings = "launcher, because the group has settings other than sharing and slots";
     require(
         *settings == settings.without_launch_settings(),
         "source",
@@ -198,7 +198,7 @@ fn check_run_as_user(settings: &ServerGroupSettings) -> Result<(), InvalidSettin
         "server-per-user or server-per-session, because spark.launch.hadoop.run-as is user";
     require(sharing.is_exclusive(), "sharing", &sharing.label(), levels)?;
     let zero =
-        "0, because with spark.launch.hadoop.run-as: user a server starts only for a specific user";
+        "0, because spark.launch.hadoop.run-as is `user`: a server starts only for a specific user";
     require(settings.min == 0, "min", &settings.min, zero)?;
     require(settings.spare == 0, "spare", &settings.spare, zero)
 }
@@ -222,7 +222,7 @@ fn check_launcher(config: &Config, settings: &ServerGroupSettings) -> Result<(),
         &format!("up to {MAX_CONF_BYTES} bytes"),
     )?;
     let manager = config.spark.launch.manager();
-    let master = "the cluster on which the servers start, set in each node's configuration file";
+    let master = "a Spark master URL for launching the servers, in each node's configuration file";
     require(manager.is_some(), "spark.launch.master", &"", master)?;
     let address =
         "the address at which Spark's machines reach this node, set in its configuration file";
@@ -242,7 +242,8 @@ fn check_launcher(config: &Config, settings: &ServerGroupSettings) -> Result<(),
             || key.starts_with("spark.hadoop.hive.metastore.")
             || key == "spark.sql.catalogImplementation" && value == "hive"
     };
-    let catalog = "a catalog that all servers of the group share: spark.catalog.metastore in the file, or a catalog in the group's config";
+    let catalog = "a catalog that all servers of the group share. Set spark.catalog.metastore in the \
+                   configuration file, or a catalog in the group's config";
     require(
         conf.iter().any(names_catalog),
         "spark.catalog",
@@ -250,6 +251,6 @@ fn check_launcher(config: &Config, settings: &ServerGroupSettings) -> Result<(),
         catalog,
     )?;
     let has_size = manager != Some(Manager::Standalone) || conf.contains_key("spark.cores.max");
-    let size = "the cores of one server, because on Standalone the first server would take all";
+    let size = "the number of cores per server; without it, the first server takes all cores of a Standalone cluster";
     require(has_size, "config.spark.cores.max", &"", size)
 }

@@ -76,7 +76,7 @@ fn peers(config: &Config) -> Option<Contradiction> {
     if distinct.len() < peers.len() {
         return contradiction(
             &["libra.cluster.peers"],
-            "two nodes have the same address; allowed: one address for each",
+            "two nodes have the same address; allowed: a different address for each node",
         );
     }
     let unreachable = peers
@@ -86,7 +86,7 @@ fn peers(config: &Config) -> Option<Contradiction> {
         contradiction(
             &["libra.cluster.peers"],
             format!(
-                "node {id} cannot be reached at `{address}`; allowed: a host and a port from 1"
+                "node {id} cannot be reached at `{address}`; allowed: a specific host and a port other than 0"
             ),
         )
     })
@@ -100,7 +100,7 @@ fn addresses(config: &Config) -> Option<Contradiction> {
             continue;
         }
         if let Some(other) = keys.insert(address, row.key) {
-            let problem = format!("both are `{address}`; allowed: two addresses");
+            let problem = format!("both are `{address}`; allowed: two different addresses");
             return contradiction(&[other, row.key], problem);
         }
     }
@@ -110,7 +110,7 @@ fn addresses(config: &Config) -> Option<Contradiction> {
         (address.port() == 0 || address.is_any_host()).then_some(())?;
         contradiction(
             &[key],
-            format!("clients cannot connect to `{address}`; allowed: a host and a port from 1"),
+            format!("clients cannot connect to `{address}`; allowed: a specific host and a port other than 0"),
         )
     })
 }
@@ -120,7 +120,7 @@ fn launch(config: &Config) -> Option<Contradiction> {
     (default.is_exclusive() && !config.can_be_reached_by_drivers()).then_some(())?;
     contradiction(
         &["spark.launch.master", "libra.node.advertise-http"],
-        "drivers must be able to reach this node; allowed: an address that other machines can connect to",
+        "Spark drivers must reach this node; set advertise-http to an address that other machines can connect to",
     )
 }
 
@@ -133,31 +133,33 @@ fn hadoop(config: &Config) -> Option<Contradiction> {
         (hadoop.principal.is_some() || hadoop.keytab.is_some()).then_some(())?;
         return contradiction(
             &[RUN_AS, PRINCIPAL, KEYTAB],
-            "only `run-as: user` uses this login; allowed for a service account: spark.kerberos.principal and \
-             spark.kerberos.keytab in spark.launch.config",
+            "this principal and keytab are only used with `run-as: user`; for a service account, set \
+             spark.kerberos.principal and spark.kerberos.keytab in spark.launch.config",
         );
     }
     let is_set = |key: &&str| spark.conf.contains_key(*key) || spark.launch.conf.contains_key(*key);
     if hadoop.principal.is_none() || hadoop.keytab.is_none() {
         contradiction(
             &[RUN_AS, PRINCIPAL, KEYTAB],
-            "Libra needs a login to get the tokens of users; allowed: `user` with a principal and its keytab",
+            "Libra needs a Kerberos login to get users' delegation tokens; with `run-as: user`, set both the \
+             principal and the keytab",
         )
     } else if spark.launch.master.is_none() {
         contradiction(
             &[RUN_AS, "spark.launch.master"],
-            "only servers that Libra launches run as their user; allowed: `user` with a master",
+            "`run-as: user` only works for servers that Libra launches; set spark.launch.master",
         )
     } else if !config.users_log_in() {
         contradiction(
             &[RUN_AS, "libra.security.authentication"],
-            "without logins anybody could act as any Hadoop user; allowed: `user` with an authentication method",
+            "without authentication, anybody could act as any Hadoop user; with `run-as: user`, set an \
+             authentication method",
         )
     } else if let Some(key) = SPARK_LOGIN_KEYS.into_iter().find(is_set) {
         contradiction(
             &[RUN_AS],
             format!(
-                "`{key}` would replace the identity of each user; allowed: `user` without this setting"
+                "`{key}` would override each user's own Hadoop identity; with `run-as: user`, remove `{key}`"
             ),
         )
     } else {
@@ -222,7 +224,7 @@ fn raft_times(config: &Config) -> Option<Contradiction> {
     if min >= max {
         return contradiction(
             &["libra.cluster.election-ms"],
-            format!("`[{min}, {max}]` is not allowed; allowed: the first below the second"),
+            format!("`[{min}, {max}]` is not allowed; allowed: [min, max] with min less than max"),
         );
     }
     let heartbeat = cluster.heartbeat.as_millis();
@@ -230,8 +232,8 @@ fn raft_times(config: &Config) -> Option<Contradiction> {
         return contradiction(
             &["libra.cluster.heartbeat-ms", "libra.cluster.election-ms"],
             format!(
-                "a heartbeat every {heartbeat} ms is too slow for elections after {min} ms; \
-                 allowed: less than {min}"
+                "a heartbeat every {heartbeat} ms is too slow for an election timeout of {min} ms; \
+                 allowed: heartbeat-ms less than {min}"
             ),
         );
     }
@@ -249,7 +251,7 @@ fn lease(config: &Config) -> Option<Contradiction> {
     contradiction(
         &["libra.cluster.lease-ms", "libra.cluster.heartbeat-ms"],
         format!(
-            "a lease of {} ms is too short for heartbeats every {} ms; allowed: from {} ms",
+            "a lease of {} ms is too short for heartbeats every {} ms; allowed: a lease of at least {} ms",
             config.cluster.lease.as_millis(),
             config.cluster.heartbeat.as_millis(),
             least.as_millis()
@@ -263,7 +265,7 @@ pub(super) fn limits(config: &Config) -> Option<Contradiction> {
         return contradiction(
             &["libra.limits.code-bytes", "libra.limits.body-bytes"],
             format!(
-                "code of {} bytes never fits in a body of {}; allowed: code-bytes up to body-bytes",
+                "code-bytes ({}) is larger than body-bytes ({}); allowed: code-bytes up to body-bytes",
                 limits.code_bytes, limits.body_bytes
             ),
         );
@@ -272,7 +274,7 @@ pub(super) fn limits(config: &Config) -> Option<Contradiction> {
         return contradiction(
             &["libra.limits.code-bytes", "libra.limits.queued-bytes"],
             format!(
-                "code of {} bytes never fits in a queue of {}; allowed: code-bytes up to queued-bytes",
+                "code-bytes ({}) is larger than queued-bytes ({}); allowed: code-bytes up to queued-bytes",
                 limits.code_bytes, limits.queued_bytes
             ),
         );
@@ -294,7 +296,7 @@ fn remotes(config: &Config) -> Option<Contradiction> {
     } else {
         &["spark.remote", "spark.server-groups"]
     };
-    contradiction(keys, "names a server twice; allowed: each once")
+    contradiction(keys, "names a server twice; list each server only once")
 }
 
 fn origins(config: &Config) -> Option<Contradiction> {
@@ -304,7 +306,7 @@ fn origins(config: &Config) -> Option<Contradiction> {
     }
     contradiction(
         &["libra.http.cors-origins"],
-        "holds `*` and others; allowed: `*` alone, or origins without it",
+        "contains both `*` and other origins; allowed: `*` alone, or origins without it",
     )
 }
 
@@ -317,7 +319,7 @@ fn jwt(config: &Config) -> Option<Contradiction> {
     (needed && is_missing).then_some(())?;
     contradiction(
         &["libra.security.authentication", "libra.security.jwt"],
-        "`jwt` is not fully configured; allowed: with `issuer` and `audience` below libra.security.jwt",
+        "`jwt` is not fully configured; set `issuer` and `audience` under libra.security.jwt",
     )
 }
 
@@ -327,12 +329,11 @@ fn kerberos(config: &Config) -> Option<Contradiction> {
     let has_users = !kerberos.realms.is_empty() || !kerberos.names.is_empty();
     let problem = if !security.accepts(Authentication::Kerberos) {
         (kerberos.keytab.is_some() || has_users).then_some(())?;
-        "Kerberos is configured, but off; allowed: with `kerberos` in libra.security.authentication"
+        "Kerberos is configured, but not enabled; add `kerberos` to libra.security.authentication"
     } else if kerberos.keytab.is_none() || !has_users {
-        "`kerberos` is not fully configured; allowed: with `keytab`, and `realms` or `names`, below \
-         libra.security.kerberos"
+        "`kerberos` is not fully configured; under libra.security.kerberos, set `keytab` and either `realms` or `names`"
     } else if !security.accepts(Authentication::Token) {
-        "the console and `libra login` issue a token; allowed: `kerberos` together with `token`"
+        "`kerberos` also needs `token` (for the console and `libra login`); add it to libra.security.authentication"
     } else {
         return None;
     };
@@ -346,13 +347,13 @@ fn ldap(config: &Config) -> Option<Contradiction> {
     if ldap.url.is_empty() || ldap.user_base.is_empty() {
         return contradiction(
             &["libra.security.authentication", "libra.security.ldap"],
-            "`ldap` is not fully configured; allowed: with `url` and `user-base` below libra.security.ldap",
+            "`ldap` is not fully configured; set `url` and `user-base` under libra.security.ldap",
         );
     }
     if !methods.contains(&Authentication::Token) {
         return contradiction(
             &["libra.security.authentication"],
-            "a login in the console issues a token; allowed: `ldap` together with `token`",
+            "`ldap` also needs `token` (for logins in the console); add `token` to this list",
         );
     }
     if ldap.bind_dn.is_empty() != ldap.bind_password.is_none() {
@@ -361,14 +362,14 @@ fn ldap(config: &Config) -> Option<Contradiction> {
                 "libra.security.ldap.bind-dn",
                 "libra.security.ldap.bind-password",
             ],
-            "one of the two is missing; allowed: both or none",
+            "only one of these two keys is set; allowed: both or none",
         );
     }
     let count = |part| ldap.user_filter.matches(part).count();
     (count("{user}") != 1 || count("*{user}") + count("{user}*") > 0).then_some(())?;
     contradiction(
         &["libra.security.ldap.user-filter"],
-        "each person must have one name; allowed: {user} exactly once, without `*` beside it",
+        "the filter must match a user by one exact name; allowed: {user} exactly once, without `*` beside it",
     )
 }
 
@@ -395,7 +396,7 @@ fn ldap_url(config: &Config) -> Option<Contradiction> {
         }
         ("ldap", Ok(_)) if ldap.ca.is_some() => contradiction(
             &[CA, URL],
-            "has no effect without TLS; allowed: with ldaps://",
+            "the CA file has no effect without TLS; use an ldaps:// URL",
         ),
         ("ldap", Ok(address)) if address.is_loopback() || ldap.allow_unencrypted => None,
         ("ldap", Ok(_)) => contradiction(
@@ -404,7 +405,7 @@ fn ldap_url(config: &Config) -> Option<Contradiction> {
         ),
         _ => contradiction(
             &[URL],
-            "is not the URL of a directory; allowed: ldaps://host or ldaps://host:port",
+            "is not an LDAP URL; allowed: ldaps://host or ldaps://host:port",
         ),
     }
 }
@@ -413,9 +414,12 @@ fn proxies(config: &Config) -> Option<Contradiction> {
     const KEY: &str = "libra.security.proxies";
     config.security.proxies.iter().find_map(|(account, proxy)| {
         let problem = if let Err(error) = account.parse::<UserName>() {
-            format!("`{account}` is no user's name; allowed: {}", error.allowed)
+            format!(
+                "`{account}` is not a valid user name; allowed: {}",
+                error.allowed
+            )
         } else if proxy.members.users.is_empty() && proxy.members.groups.is_empty() {
-            format!("`{account}` has no users to impersonate; allowed: with `users` or `groups`")
+            format!("`{account}` has no users to impersonate; set `users` or `groups`")
         } else {
             return None;
         };
@@ -434,7 +438,7 @@ fn login(config: &Config) -> Option<Contradiction> {
             "libra.security.login.client-id",
             "libra.security.jwt.issuer",
         ],
-        "a login needs an issuer, and issues a token; allowed: with `jwt.issuer`, and `token` in \
+        "single sign-on needs an issuer and token authentication; set `jwt.issuer`, and add `token` to \
          libra.security.authentication",
     )
 }
@@ -443,7 +447,7 @@ fn lineage(config: &Config) -> Option<Contradiction> {
     (config.lineage.api_key.is_some() && config.lineage.url.is_none()).then_some(())?;
     contradiction(
         &["libra.lineage.api-key", "libra.lineage.url"],
-        "no lineage is sent without a URL; allowed: a URL, or no key",
+        "no lineage is sent without a URL; set the URL, or remove the API key",
     )
 }
 
@@ -462,7 +466,7 @@ fn ranger(config: &Config) -> Option<Contradiction> {
     (!is_complete).then_some(())?;
     contradiction(
         &["libra.ranger.url", "libra.ranger.service"],
-        "Ranger needs a URL and a service; allowed: both, or no key of Ranger",
+        "Ranger needs a URL and a service; set both, or remove all libra.ranger keys",
     )
 }
 
@@ -475,32 +479,33 @@ fn tls(config: &Config) -> Option<Contradiction> {
     if has_tls != tls.key.is_some() {
         return contradiction(
             &["libra.tls.certificate", "libra.tls.key"],
-            "one of the two is missing; allowed: both or none",
+            "only one of these two keys is set; allowed: both or none",
         );
     }
     if tls.node_certificate.is_some() != tls.node_key.is_some() {
         return contradiction(
             &["libra.tls.node-certificate", "libra.tls.node-key"],
-            "one of the two is missing; allowed: both or none",
+            "only one of these two keys is set; allowed: both or none",
         );
     }
     let others = [&tls.client_ca, &tls.node_ca, &tls.node_certificate];
     if !has_tls && others.iter().any(|file| file.is_some()) {
         return contradiction(
             &["libra.tls"],
-            "has no effect without a certificate; allowed: with `certificate` and `key`",
+            "has no effect without a certificate; set `certificate` and `key`",
         );
     }
     if by_certificate != tls.client_ca.is_some() {
         return contradiction(
             &["libra.security.authentication", "libra.tls.client-ca"],
-            "client certificates need both keys: `certificate` in the first, and a CA file in the second",
+            "client certificates need both settings: `certificate` in libra.security.authentication, and a CA \
+             file in libra.tls.client-ca",
         );
     }
     if has_tls && tls.node_ca.is_none() && !config.cluster.peers.is_empty() {
         return contradiction(
             &["libra.tls.node-ca", "libra.cluster.peers"],
-            "nodes cannot authenticate each other; allowed: the CAs of all nodes' certificates",
+            "nodes cannot authenticate each other; set node-ca to a file with the CAs of all nodes' certificates",
         );
     }
     None
@@ -511,7 +516,7 @@ fn missing_file(key: &'static str, file: Option<&std::path::Path>) -> Option<Con
     contradiction(
         &[key],
         format!(
-            "`{}` is not a file; allowed: an existing file, or remove the key",
+            "`{}` is not a file; give the path of an existing file, or remove the key",
             file.display()
         ),
     )

@@ -248,7 +248,7 @@ impl<'a> Builder<'a> {
         let Some(node) = self.anchors.get(&anchor) else {
             return Err(malformed(
                 line,
-                "an alias (`*…`) without its anchor before it",
+                "an alias (`*…`) refers to an anchor that is not defined above it",
             ));
         };
         let (size, content) = (node.size(), node.content.clone());

@@ -90,7 +90,7 @@ impl MissingArchive {
             return Ok(false);
         };
         ensure!(status.success(), "see {}", self.log.display());
-        say("made a class archive in the cache: from now on Spark starts faster");
+        say("cached a JVM class archive: Spark will start faster next time");
         Ok(true)
     }
 }

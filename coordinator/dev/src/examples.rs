@@ -203,7 +203,7 @@ fn commands(
          \n# Run a query and wait up to 30 s for its result\n\
          curl -s -X POST '{url}/api/v1/sessions/{session}/statements?wait=30' \
          -H 'Content-Type: application/json' -d '{{\"code\": \"SELECT * FROM {table}\", \"kind\": \"sql\"}}'\n\
-         \n# The same as a table; without -e it is a prompt\n\
+         \n# The same query, shown as a table. Omit -e for an interactive prompt\n\
          {libra} sql --url {url} --session {session} -e 'SELECT * FROM {table}'\n\
          \n# PySpark, after: pip install pyspark-client=={}\n\
          python3 - <<< '{}'\n",
@@ -223,7 +223,7 @@ fn commands(
             text,
             "\n# Keep six PySpark sessions busy: Libra starts more servers, and ends them when they are idle\n\
              for n in 1 2 3 4 5 6; do python3 - <<< '{}' & done\n\
-             \n# The servers, and why there are so many\n\
+             \n# Show how many servers are running, and why\n\
              {libra} admin server-groups list --endpoint 127.0.0.1:{}",
             pyspark(first.connect, SLEEP),
             first.grpc
@@ -246,7 +246,9 @@ fn commands(
         for Node { url, id, .. } in nodes {
             let _ = writeln!(text, "curl -s '{url}/api/v1/cluster'   # node {id}");
         }
-        text.push_str("\n# Kill one: the others take over its sessions and running statements\n");
+        text.push_str(
+            "\n# Kill one node: the others take over its sessions and running statements\n",
+        );
         for node in nodes {
             if let Some(pid) = node.pid {
                 let _ = writeln!(text, "kill -9 {pid}   # node {}", node.id);

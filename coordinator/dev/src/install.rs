@@ -84,7 +84,7 @@ pub(crate) fn lock(cache: &Path) -> Result<File> {
     std::fs::create_dir_all(cache).with_context(|| cache.display().to_string())?;
     let lock = File::create(cache.join("install.lock"))?;
     if lock.try_lock().is_err() {
-        say("waiting for another `libra dev` that installs pyspark or jars");
+        say("waiting for another `libra dev` to finish installing pyspark or jars");
         lock.lock()?;
     }
     Ok(lock)
@@ -134,12 +134,12 @@ fn has_packages(venv: &Path) -> bool {
 }
 
 fn install_packages(venv: &Path, log: &Path, stop: &Stop) -> Result<()> {
-    say("installing pandas and pyarrow for functions in Python (once)");
+    say("installing pandas and pyarrow for Python UDFs (once)");
     let options = ["--no-compile", "--no-cache-dir"];
     let command = pip(venv, &[&options[..], &PACKAGES[..]].concat());
     run(command, log, stop)?;
     std::fs::write(venv.join(PACKAGES_MARKER), PACKAGES.join("\n"))?;
-    say("installed pandas and pyarrow: functions in Python work");
+    say("installed pandas and pyarrow: Python UDFs now work");
     Ok(())
 }
 

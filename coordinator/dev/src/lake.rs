@@ -70,7 +70,7 @@ pub(crate) fn prepare(
         for (key, value) in settings.catalog.iter().chain(&settings.conf) {
             ensure!(
                 key != WAREHOUSE_KEY || value.trim_end_matches('/') == warehouse,
-                "--warehouse {warehouse}: the configuration has the warehouse {value}; the two must be the same"
+                "--warehouse {warehouse}: the configuration sets a different warehouse, {value}; the two must match"
             );
         }
         defaults.push_str(&format!("{WAREHOUSE_KEY} {warehouse}\n"));
@@ -88,8 +88,8 @@ pub(crate) fn prepare(
         for table in examples {
             ensure!(
                 !is_new || options.no_tables || !listing.contains(&format!("/{table}\n")),
-                "--warehouse {warehouse}: it has the table {table} of another data folder. Select that folder with \
-                 --data-dir, or another path in the bucket, or add --no-tables"
+                "--warehouse {warehouse}: it already contains the table {table}, created with another data folder. \
+                 Select that folder with --data-dir, use another path in the bucket, or add --no-tables"
             );
         }
     }
@@ -251,7 +251,9 @@ fn explain(output: &str, store: &str) -> String {
     if output.contains("Unable to load credentials") {
         format!("there are no keys for {store}. Set {KEYS}")
     } else if output.contains("Status Code: 403") {
-        format!("{store} refuses the keys, or they may not read this bucket. Check {KEYS}")
+        format!(
+            "{store} rejected the credentials, or they have no read access to this bucket. Check {KEYS}"
+        )
     } else if output.contains("Bucket does not exist") || output.contains("NoSuchBucket") {
         format!("{store} has no such bucket. Create it first")
     } else {

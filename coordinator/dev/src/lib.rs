@@ -149,7 +149,7 @@ fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Re
     let mut settings = Settings::read(&libra, options)?;
     ensure!(
         !(options.elastic && settings.is_isolated),
-        "--elastic: the session mode is ISOLATED; allowed is SHARED"
+        "--elastic needs the session mode SHARED, but the mode is ISOLATED"
     );
     let _lock = lock(&settings.data_dir, stop)?;
     let archive = pyspark

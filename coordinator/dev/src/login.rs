@@ -31,7 +31,7 @@ impl Login {
             Authentication::Off => return Ok(None),
             Authentication::Token => {}
             Authentication::Other => bail!(
-                "this program logs in with a token: add `token` to libra.security.authentication"
+                "`libra dev` logs in with a token: add `token` to libra.security.authentication"
             ),
         }
         for name in [TOKEN_VARIABLE, "LIBRA_BOOTSTRAP_TOKEN"] {
@@ -42,7 +42,7 @@ impl Login {
         let login = stop.poll(TOKEN_FILE_TIMEOUT, || Ok(Self::from_file(nodes)))?;
         ensure!(
             login.is_some(),
-            "the coordinators ask for a token, and none has written {TOKEN_FILE}: set {TOKEN_VARIABLE} to an \
+            "the coordinators require a token, but no coordinator has written {TOKEN_FILE}: set {TOKEN_VARIABLE} to an \
              administrator's token"
         );
         Ok(login)
@@ -67,7 +67,7 @@ impl Login {
             None => format!("'{}'", self.token.replace('\'', "'\\''")),
         };
         format!(
-            "\n# First log in: this is for libra, PySpark, curl and the examples of the documentation\n\
+            "\n# Log in first. These lines set the token for libra, PySpark, curl and the documentation's examples\n\
              export {TOKEN_VARIABLE}={token}\n\
              export SPARK_CONNECT_AUTHENTICATE_TOKEN=\"${TOKEN_VARIABLE}\"\n\
              curl() {{ command curl -H \"Authorization: Bearer ${TOKEN_VARIABLE}\" \"$@\"; }}\n\

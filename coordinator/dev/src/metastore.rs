@@ -41,8 +41,8 @@ impl Metastore {
         fs::File::create(&log)?;
         if plugin.is_none() {
             say(&format!(
-                "warning: without Libra's plug-in the metastore listens on all addresses of this machine, and it has no \
-                 login. Close port {port} to others, or install a JDK"
+                "warning: without Libra's plug-in the metastore listens on all addresses of this machine, and has no \
+                 authentication. Block remote access to port {port}, or install a JDK to build the plug-in"
             ));
         }
         let command = pyspark.metastore(&folder, port, &warehouse, plugin);

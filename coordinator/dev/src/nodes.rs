@@ -198,7 +198,8 @@ fn select_ports(
     for (id, port) in (1..).zip(&last) {
         ensure!(
             ports.take_exactly(*port),
-            "port {port} is taken, and node {id} in {} must use it; free it, or select another folder with --data-dir",
+            "port {port} is taken, and node {id} in {} must keep its port from the previous run; free the port, or \
+             select another folder with --data-dir",
             folder.display()
         );
     }

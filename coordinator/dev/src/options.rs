@@ -18,12 +18,12 @@ Options:
       --nodes <1-9>          Number of coordinators [default: 1]
       --port <PORT>          REST port of the first coordinator; the others use the next ports [default: 8080]
       --mode <MODE>          Session mode: SHARED or ISOLATED [default: SHARED]
-      --isolated             ISOLATED, with a Spark server for each session in a small cluster
-      --elastic              No fixed Spark server: Libra starts up to three with the load, and ends idle ones
-      --table-format <NAME>  Format of new tables: delta or iceberg. Selects a Spark that runs it [default: Parquet files]
+      --isolated             ISOLATED mode, with one Spark server per session in a small cluster
+      --elastic              No fixed Spark server: Libra starts up to three as load grows, and stops idle ones
+      --table-format <NAME>  Format of new tables: delta or iceberg. Selects a compatible Spark [default: Parquet files]
       --warehouse <URL>      Keeps the tables in an object store: s3a://bucket/path. Reads AWS_ENDPOINT_URL, AWS_REGION,
                              and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or AWS_PROFILE
-      --jar-repository <URL> Maven repository with the jars for these two options [default: Maven Central]
+      --jar-repository <URL> Maven repository for the jars of --table-format and --warehouse [default: Maven Central]
       --config <FILE>        Configuration file [default: ./application.yml, if it exists]
       --set <KEY=VALUE>      Sets one key of the configuration; can be repeated
       --data-dir <FOLDER>    Folder for the registry, results and Spark's files [default: ./data]
@@ -125,7 +125,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
                 let mode = parser.value()?.string()?.to_ascii_uppercase();
                 ensure!(
                     ["SHARED", "ISOLATED"].contains(&&*mode),
-                    "--mode {mode}: allowed are SHARED and ISOLATED"
+                    "--mode {mode}: expected SHARED or ISOLATED"
                 );
                 own_settings.push(format!("libra.session.mode={mode}").into());
             }
@@ -168,7 +168,7 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
     );
     ensure!(
         !options.has_lake() || options.spark_remote.is_none(),
-        "--table-format and --warehouse cannot change the Spark of --spark-remote: leave out one or the other"
+        "--table-format and --warehouse cannot be used with --spark-remote: they cannot configure a remote Spark server"
     );
     options.set.append(&mut own_settings);
     if options.elastic {
@@ -194,26 +194,26 @@ fn check_elastic(options: &Options) -> Result<()> {
 fn table_format(name: &str) -> Result<TableFormat> {
     let mut all = [TableFormat::Delta, TableFormat::Iceberg].into_iter();
     all.find(|format| format.name().eq_ignore_ascii_case(name))
-        .with_context(|| format!("--table-format {name}: allowed are delta and iceberg"))
+        .with_context(|| format!("--table-format {name}: expected delta or iceberg"))
 }
 
 fn warehouse(url: &str) -> Result<String> {
     // This message leaves out the value, because it has a secret.
     ensure!(
         !url.contains('@'),
-        "--warehouse: allowed is a URL without keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+        "--warehouse: the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     );
     let folder = url.trim_end_matches('/');
     let path = folder.strip_prefix("s3a://").unwrap_or_default();
     ensure!(
         path.contains('/') && path.split('/').all(|name| !["", ".", ".."].contains(&name)),
-        "--warehouse {url}: allowed is s3a://bucket/path"
+        "--warehouse {url}: expected s3a://bucket/path"
     );
     // Hadoop takes some other characters for patterns, and Spark and Hive escape them differently.
     ensure!(
         path.chars()
             .all(|c| c.is_ascii_alphanumeric() || "/._-=".contains(c)),
-        "--warehouse {url}: allowed in bucket and path are a-z, A-Z, 0-9 and ._-="
+        "--warehouse {url}: the bucket and path may contain only a-z, A-Z, 0-9 and ._-="
     );
     Ok(folder.to_owned())
 }
@@ -221,11 +221,11 @@ fn warehouse(url: &str) -> Result<String> {
 fn repository(url: String) -> Result<String> {
     ensure!(
         !url.contains('@') || url.starts_with("file:"),
-        "--jar-repository: allowed is a URL without a login"
+        "--jar-repository: the URL must not contain credentials"
     );
     ensure!(
         matches!(url.split_once("://"), Some(("https" | "http" | "file", _))),
-        "--jar-repository {url}: allowed is a URL with https://, http:// or file://"
+        "--jar-repository {url}: the URL must start with https://, http:// or file://"
     );
     Ok(url)
 }
@@ -233,7 +233,7 @@ fn repository(url: String) -> Result<String> {
 fn number(option: &str, value: &std::ffi::OsStr) -> Result<u16> {
     let text = value.to_string_lossy();
     text.parse()
-        .with_context(|| format!("{option} {text}: allowed is a port from 0 to 65535"))
+        .with_context(|| format!("{option} {text}: expected a port from 0 to 65535"))
 }
 
 fn nodes(value: &std::ffi::OsStr) -> Result<NonZeroU8> {
@@ -286,43 +286,44 @@ pub(crate) mod tests {
             (&["--nodes", "10"], "--nodes 10: allowed: 1 to 9"),
             (
                 &["--port", "x"],
-                "--port x: allowed is a port from 0 to 65535",
+                "--port x: expected a port from 0 to 65535",
             ),
             (
                 &["--mode", "BOTH"],
-                "--mode BOTH: allowed are SHARED and ISOLATED",
+                "--mode BOTH: expected SHARED or ISOLATED",
             ),
             (
                 &["--table-format", "hudi"],
-                "--table-format hudi: allowed are delta and iceberg",
+                "--table-format hudi: expected delta or iceberg",
             ),
             (
                 &["--warehouse", "s3://b/t"],
-                "--warehouse s3://b/t: allowed is s3a://bucket/path",
+                "--warehouse s3://b/t: expected s3a://bucket/path",
             ),
             (
                 &["--warehouse", "s3a:///t"],
-                "--warehouse s3a:///t: allowed is s3a://bucket/path",
+                "--warehouse s3a:///t: expected s3a://bucket/path",
             ),
             (
                 &["--warehouse", "s3a://b/"],
-                "--warehouse s3a://b/: allowed is s3a://bucket/path",
+                "--warehouse s3a://b/: expected s3a://bucket/path",
             ),
             (
                 &["--warehouse", "s3a://b/*"],
-                "--warehouse s3a://b/*: allowed in bucket and path are a-z, A-Z, 0-9 and ._-=",
+                "--warehouse s3a://b/*: the bucket and path may contain only a-z, A-Z, 0-9 and ._-=",
             ),
             (
                 &["--warehouse", "s3a://id:secret@b/t"],
-                "--warehouse: allowed is a URL without keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+                "--warehouse: the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
             ),
             (
                 &["--jar-repository", "/m2"],
-                "--jar-repository /m2: allowed is a URL with https://, http:// or file://",
+                "--jar-repository /m2: the URL must start with https://, http:// or file://",
             ),
             (
                 &["--table-format", "delta", "--spark-remote", "sc://x"],
-                "--table-format and --warehouse cannot change the Spark of --spark-remote: leave out one or the other",
+                "--table-format and --warehouse cannot be used with --spark-remote: they cannot configure a remote \
+                 Spark server",
             ),
             (
                 &["--elastic", "--isolated"],

@@ -83,7 +83,7 @@ impl Spark {
         ));
         let master = conf.get("spark.master");
         if master.is_some_and(|master| master.starts_with("local[")) {
-            say("in local mode, nothing can end a task that ignores a cancellation");
+            say("in local mode, Spark cannot kill a task that ignores cancellation");
         }
         Ok(spark)
     }

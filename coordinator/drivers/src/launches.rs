@@ -121,7 +121,10 @@ impl Launches {
         match self.registry.propose(change).await {
             Proposed::Applied(_) => true,
             outcome => {
-                tracing::debug!(?outcome, "a change of a server or batch has failed");
+                tracing::debug!(
+                    ?outcome,
+                    "cannot record a server or batch change in the registry"
+                );
                 false
             }
         }

@@ -25,8 +25,8 @@ pub fn warn_of_short_lived_drivers(config: &Config, main_process: u32) {
         .is_some_and(|it| it.runs_batches_on_coordinator());
     if (has_servers || has_batches) && (is_service || main_process == 1) {
         tracing::warn!(
-            "drivers run on this machine, and would end with this container or service; for systemd, install \
-             deploy/systemd/drivers.conf"
+            "Spark drivers run on this machine and will be killed when Libra's container or service stops; to prevent \
+             this with systemd, install deploy/systemd/drivers.conf"
         );
     }
 }

@@ -58,7 +58,7 @@ impl Cause {
                 "set libra.security.kerberos.keytab to a keytab that the node's user may read",
             ),
             Self::ServiceNotInKeytab => (
-                "the coordinator's keytab has no key of the principal that the ticket is for",
+                "the coordinator's keytab has no key for the ticket's service principal",
                 "correct the client's host name or `principal=`, or add that principal to the keytab",
             ),
             Self::OldKeytab => (
@@ -75,7 +75,7 @@ impl Cause {
             ),
             Self::ClockSkew => (
                 "the clocks differ by more than Kerberos allows",
-                "synchronize client, coordinator and KDC, for example with NTP",
+                "synchronize the clocks of the client, coordinator and KDC, for example with NTP",
             ),
             Self::Expired => ("the ticket has expired", "run kinit again"),
             Self::NoTicket => ("there is no Kerberos ticket", "run kinit"),
@@ -84,12 +84,12 @@ impl Cause {
                 "start the KDC, and check the network and `kdc` in krb5.conf",
             ),
             Self::NotKerberos => (
-                "the client has sent no Kerberos ticket of a named user",
-                "run kinit, and use the host name that is in the coordinator's principal. Libra accepts no NTLM",
+                "the client sent no Kerberos ticket, or an anonymous one",
+                "run kinit, and use the host name from the coordinator's principal. Libra does not support NTLM",
             ),
             Self::Other => (
                 "Kerberos has failed",
-                "set KRB5_TRACE to a file, in which the library then explains each step",
+                "set KRB5_TRACE to a file path to get a trace from the Kerberos library",
             ),
         }
     }

@@ -84,7 +84,7 @@ impl Provider {
         let is_for_us = !claims.contains_key("azp") || is_meant("azp", client_id);
         if !is_for_us || !is_meant("nonce", nonce) {
             tracing::warn!(
-                "an ID token belongs to another login: see its claims `azp` and `nonce`"
+                "ID token rejected: its claim `azp` or `nonce` does not match this login"
             );
             return None;
         }
@@ -142,7 +142,9 @@ impl Provider {
         let is_verified = is_verified.is_none_or(|it| *it == true || *it == "true");
         if self.jwt.user_claim == "email" && !is_verified {
             // Without this check, users could log in with somebody else's e-mail address.
-            tracing::warn!("the provider has not verified the email address in a JSON Web Token");
+            tracing::warn!(
+                "JSON Web Token rejected: the identity provider has not verified its email address"
+            );
             return None;
         }
         let user = find(claims, &self.jwt.user_claim).and_then(Value::as_str);
@@ -172,8 +174,9 @@ impl Provider {
         if !self.has_missed_groups.swap(true, Ordering::Relaxed) {
             let names: Vec<_> = claims.keys().map(String::as_str).collect();
             tracing::warn!(
-                "a valid JSON Web Token has no list in the claim `{}` (libra.security.jwt.groups-claim), so its user \
-                 is in no group; it has the claims {}",
+                "a valid JSON Web Token has no group list in the claim `{}` (libra.security.jwt.groups-claim), so its \
+                 user \
+                 is in no group. The token's claims are: {}",
                 self.jwt.groups_claim,
                 names.join(", ")
             );

@@ -42,7 +42,7 @@ pub enum Answer {
 #[derive(Debug, thiserror::Error)]
 pub enum NoAnswer {
     #[error(
-        "`{0}` is in more groups than the LDAP directory returns: raise its size limit for \
+        "`{0}` has too many groups for one LDAP search: raise the directory's size limit for the account in \
          libra.security.ldap.bind-dn, or narrow group-filter"
     )]
     TooManyGroups(String),
@@ -105,7 +105,7 @@ async fn ask_without_limits(
         if !entries.is_empty() {
             tracing::warn!(
                 user,
-                "a user is refused: several entries in LDAP have this name"
+                "user rejected: several LDAP entries have this user name"
             );
         }
         return Ok(Answer::NoSuchUser);

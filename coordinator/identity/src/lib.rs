@@ -1,4 +1,4 @@
-//! Clients of identity providers: OpenID Connect, LDAP and Kerberos.
+//! Clients of identity providers: OpenID Connect, LDAP and Kerberos. [`node`] has the identity of this node itself.
 //!
 //! **Invariant:** this crate only reports what a provider says about a user. `libra-service` decides what the user may do.
 
@@ -7,3 +7,4 @@ mod jwk;
 pub mod jwt;
 pub mod kerberos;
 pub mod ldap;
+pub mod node;

@@ -125,8 +125,8 @@ impl Host {
         let mut tokens = None;
         if let Some(issuer) = &self.issuer {
             let user = spec.user.as_ref().ok_or_else(|| {
-                let reason = "with spark.launch.hadoop.run-as: user, a server needs a user; \
-                              allowed: the sharing levels server-per-user and server-per-session, with min and spare 0";
+                let reason = "spark.launch.hadoop.run-as is `user`, so each server must belong to one user; use the \
+                sharing level server-per-user or server-per-session, and set the server group's `min` and `spare` to 0";
                 SubmitError::Refused(reason.to_owned())
             })?;
             tokens = Some(
@@ -276,7 +276,8 @@ impl Host {
                 .retain(|_, (_, asked_at)| asked_at.elapsed() < CLEAN_UP_INTERVAL);
             let host = Arc::clone(self);
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || host.clean_up()).await {
-                tracing::warn!(%error, folder = %self.folder.display(), "cannot clean up the files of servers");
+                tracing::warn!(%error, folder = %self.folder.display(), "cannot delete old files of launched Spark \
+                    servers");
             }
             sleep(CLEAN_UP_INTERVAL).await;
         }

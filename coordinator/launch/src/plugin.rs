@@ -27,8 +27,8 @@ pub(crate) async fn plugin_jar(folder: &Path, spark_home: &Path) -> Result<PathB
     let jar = receiver.await.map_err(io::Error::other).and_then(|jar| jar);
     jar.map_err(|error| {
         format!(
-            "cannot build libra-spark.jar, which needs a JDK and the Spark of spark.launch.spark-home: {error}; or name \
-             the release's jar for your Spark in spark.launch.jar"
+            "cannot build libra-spark.jar: {error}. The build needs a JDK and a Spark installation in \
+             spark.launch.spark-home. Alternatively, set spark.launch.jar to the released jar for your Spark version"
         )
     })
 }

@@ -171,7 +171,7 @@ impl Launcher for Standalone {
             Err(SubmitError::Unknown(reason)) if driver.program == Program::Server => {
                 tracing::warn!(
                     reason,
-                    "cannot use the master's REST API, so spark-submit launches a server"
+                    "cannot use the master's REST API, so the server is launched with spark-submit"
                 );
                 self.fallback.start(driver).await
             }
@@ -303,7 +303,7 @@ fn state(answer: &Answer, program: Program) -> DriverState {
         "SUBMITTED" | "RELAUNCHING" => DriverState::Waiting(waits_for.to_owned()),
         "RUNNING" | "UNKNOWN" => DriverState::Running,
         // The master keeps only the latest drivers that have ended.
-        "" => DriverState::Ended("the master does not know the driver any more".to_owned()),
+        "" => DriverState::Ended("the Spark master no longer lists the driver".to_owned()),
         // The worker is lost, or could not start the driver.
         "ERROR" => DriverState::Gone(description(answer)),
         _ => DriverState::Ended(description(answer)),
@@ -383,7 +383,7 @@ mod tests {
             ),
             (
                 r#"{"success": false}"#,
-                ended("the master does not know the driver any more"),
+                ended("the Spark master no longer lists the driver"),
             ),
         ] {
             assert_eq!(state(&of(json), Program::Batch), expected, "{json}");

@@ -34,7 +34,7 @@ const STRATEGIES: [(&str, &str, &str); 5] = [
     (
         "BroadcastNestedLoopJoin",
         "nested loop join",
-        "one side is copied to all executors, and no key narrows the search",
+        "one side is copied to all executors, and there is no join key",
     ),
     (
         "CartesianProduct",

@@ -19,7 +19,8 @@ const MUCH: u64 = 3;
 /// A join stands out if it multiplies its input rows by at least this factor, and returns `MIN_MATCHES` rows or more.
 const MANY_MATCHES: u64 = 10;
 const MIN_MATCHES: u64 = 1_000_000;
-const NO_NUMBERS: &str = "A policy has applied. The rows and times of the steps are not shown, because they would tell about hidden rows.";
+const NO_NUMBERS: &str = "A policy applies to this statement. Row counts and times are not shown, because they could \
+    reveal information about hidden rows.";
 
 /// What Libra's plug-in in Spark reports about a statement.
 #[derive(Debug, Deserialize)]
@@ -269,7 +270,7 @@ impl Step<'_> {
             [longest, typical].map(|task| readable_bytes(task.bytes))
         } else {
             return Some(format!(
-                "{times} It read no more than the others: its rows need more work, or its machine was slow."
+                "{times} The slow task read no more than the others: its rows need more work, or its machine was slow."
             ));
         };
         // Only a step that reads no table gets distributed rows. The first operator to run receives them.
@@ -507,8 +508,8 @@ mod tests {
             (
                 vec![with(stage(3, 41_000), slow)],
                 format!(
-                    "{went_into_join} One of its 8 tasks took 40.0 s, a typical one 200 ms. It read no more than the \
-                     others: its rows need more work, or its machine was slow."
+                    "{went_into_join} One of its 8 tasks took 40.0 s, a typical one 200 ms. The slow task read no \
+                     more than the others: its rows need more work, or its machine was slow."
                 ),
             ),
             (

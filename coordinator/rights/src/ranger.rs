@@ -62,7 +62,8 @@ impl Part {
         let document = match self {
             Self::Policies => {
                 return Err(
-                    "Ranger says that nothing has changed, but Libra has no copy".to_owned(),
+                    "Ranger answered `not modified`, but Libra has no earlier copy of the policies"
+                        .to_owned(),
                 );
             }
             Self::Roles => {
@@ -108,7 +109,7 @@ pub fn check(part: Part, service: &str, text: &str) -> Result<Checked, String> {
                 .is_some_and(|it| it.iter().all(Value::is_object))
     };
     if !is_list(&json[list]) {
-        return Err(format!("`{list}` is no list of objects"));
+        return Err(format!("`{list}` is not a list of objects"));
     }
     if json["isDelta"] == true || !json["policyDeltas"][0].is_null() {
         return Err(
@@ -168,7 +169,8 @@ pub fn check_size(copy: &RangerCopy) -> Result<(), String> {
         .sum();
     if json > MAX_JSON_BYTES as u64 || stored > MAX_STORED_BYTES {
         return Err(format!(
-            "the downloads have {json} bytes, and {stored} when compressed; allowed: {MAX_JSON_BYTES} and {MAX_STORED_BYTES}"
+            "the downloads are too large: {json} bytes of JSON (limit {MAX_JSON_BYTES}), {stored} bytes compressed \
+             (limit {MAX_STORED_BYTES})"
         ));
     }
     Ok(())

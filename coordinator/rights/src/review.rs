@@ -151,7 +151,7 @@ impl Review<'_> {
             let name = &grant.to;
             if !asked.names_user && name != EVERYONE && self.principals.groups.contains(name) {
                 reviewed.warn(format!(
-                    "`{name}` is a user and a group. The user gets the right; `group:{name}` names the group."
+                    "`{name}` is a user and a group. The user gets the right; for the group, write `group:{name}`."
                 ));
             }
             reviewed.meant.push(grant);
@@ -176,7 +176,7 @@ impl Review<'_> {
             }
             if !asked.names_user && name != EVERYONE && self.principals.groups.contains(name) {
                 warnings.push(format!(
-                    "`{name}` is a user and a group. The policy names the user; `GROUP {name}` names the group."
+                    "`{name}` is a user and a group. Here it means the user; for the group, write `GROUP {name}`."
                 ));
             }
             names.push(meant.to);
@@ -218,7 +218,7 @@ impl Review<'_> {
                     ));
                 }
                 reviewed.warn(format!(
-                    "Libra's grant is revoked, but it had no effect. {RANGER_DECIDES}."
+                    "The grant is revoked in Libra, but access does not change. {RANGER_DECIDES}."
                 ));
             } else if taken.is_empty() {
                 let absent = format!("There is no grant {}.", grant.text());
@@ -237,7 +237,8 @@ impl Review<'_> {
                 });
             }
             if !taken.is_empty() && self.mode != RightsMode::On && grant.right() != Right::Code {
-                let off = "The setting `rights` is not `on`, so users may still do what they have no grant for.";
+                let off =
+                    "The setting `rights` is not `on`, so users still have access without a grant.";
                 reviewed.warn(off.to_owned());
             }
             // The revocation also removes the right from the list of missing ones.
@@ -277,7 +278,7 @@ impl Review<'_> {
     fn unknown_owner(&self, grant: &Grant) -> Option<String> {
         let may_be_owner = grant.right() == Right::Own && self.owners.is_none();
         may_be_owner.then(|| {
-            "The owner of a table, view or schema needs no grant. SHOW GRANTS names that user."
+            "The owner of a table, view or schema needs no grant. SHOW GRANTS shows the owner."
                 .to_owned()
         })
     }

@@ -95,7 +95,7 @@ impl Rule<'_> {
         if server.is_starting() && server.is_outdated {
             return Some(Decision::End(
                 index,
-                "it was outdated before it was ready".to_owned(),
+                "it was marked for replacement while still starting".to_owned(),
             ));
         }
         // The only server goes on waiting, so that it keeps its place in the cluster manager's queue.
@@ -186,7 +186,7 @@ impl Rule<'_> {
         }
         let minutes = idle_ms as f64 / 60e3;
         let mut reason = format!(
-            "the highest need of the last {minutes} min was {highest} of {}",
+            "peak demand in the last {minutes} min was {highest} of {}",
             counted(self.have, "server")
         );
         if self.group.is_cluster_full {
@@ -234,7 +234,7 @@ impl Rule<'_> {
             if can_make_room && group.failed_starts.is_some_and(|it| it.lacked_room) {
                 Decision::Drain(
                     old,
-                    "the cluster has no capacity to start its replacement first".to_owned(),
+                    "it must stop first, to free cluster capacity for its replacement".to_owned(),
                 )
             } else {
                 Decision::Launch(Some(old), format!("it replaces {}", server.id))

@@ -278,7 +278,10 @@ impl Caller {
         if self.owns(&found.record.user) {
             return Ok(());
         }
-        let message = format!("only its own user may read the result of `{}`", found.job());
+        let message = format!(
+            "only the user who submitted `{}` may read its result",
+            found.job()
+        );
         Err(ServiceError::new(ErrorCode::Forbidden, message))
     }
 

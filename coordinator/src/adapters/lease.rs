@@ -149,7 +149,7 @@ impl RenewalContext {
             // Waits, because an immediate retry would fail too.
             sleep(UNREGISTERED_PAUSE).await;
             return Err(unanswered(
-                "the registry no longer has this node: it is being removed, or has to be restarted"
+                "this node is no longer registered: it is being removed from the cluster, or needs a restart"
                     .to_owned(),
             ));
         }

@@ -111,8 +111,8 @@ impl Leader<'_> {
             let memory = conf.get(key).map_or(usual, String::as_str);
             let launch = batch.launch.clone().unwrap_or_default();
             let message = format!(
-                "Spark did not start the driver of the batch within {} minutes, while other batches waited. It needs \
-                 {key} = {memory}, and waited for {}",
+                "Spark did not start the driver of the batch within {} minutes, so Libra ended the batch to let \
+                 other batches start. The driver needs {key} = {memory} and was waiting for {}",
                 timeout_ms / 60_000,
                 launch.waits_for
             );

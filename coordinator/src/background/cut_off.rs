@@ -64,7 +64,7 @@ async fn move_sessions_away(registry: &RaftRegistry, server: &str, unreachable: 
             Proposed::Applied(_) => {
                 let to = new_owner(&proposed, view.session.epoch);
                 tracing::warn!(session_id = %id, server, to,
-                    "cannot reach the server: session moved to another node");
+                    "session moved to another node, because this node cannot reach its Spark server");
             }
             Proposed::Rejected(rejection) => {
                 tracing::debug!(session_id = %id, ?rejection, "session not moved to another node");

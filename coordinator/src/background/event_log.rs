@@ -58,7 +58,7 @@ impl EventLog {
     ) -> Result<Self, prometheus::Error> {
         let session_events = Opts::new(
             "libra_session_events_total",
-            "What happened to sessions of this node, by event",
+            "Session events on this node, by event type",
         );
         let session_events = IntCounterVec::new(session_events, &["event"])?;
         for event in SESSION_EVENTS {
@@ -67,7 +67,7 @@ impl EventLog {
         metrics.register(Box::new(session_events.clone()))?;
         let batch_restarts = IntCounter::new(
             "libra_batch_restarts_total",
-            "Failed attempts after which a batch was to restart, while this node was the leader",
+            "Failed batch attempts that triggered a restart, counted while this node was the leader",
         )?;
         metrics.register(Box::new(batch_restarts.clone()))?;
         let events = handle.events();
@@ -101,7 +101,7 @@ impl EventLog {
                     self.position = page.reached;
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "some events are not in the log");
+                    tracing::debug!(%error, "cannot read some events, so they are not logged");
                     self.position = self.events.newest();
                 }
             }

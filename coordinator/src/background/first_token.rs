@@ -78,7 +78,7 @@ async fn write_requested(registry: &RaftRegistry, file: &Path) -> io::Result<()>
     }
     let record = write_token(file)?;
     if commit(registry, record, false).await == Some(true) {
-        tracing::warn!("a new token of an administrator is in {}", file.display());
+        tracing::warn!("wrote a new administrator token to {}", file.display());
     } else {
         // The registry has not accepted the token. The file is emptied, which requests a new token again.
         fs::write(file, "")?;

@@ -237,7 +237,7 @@ async fn answer_until_failure(
                 if !service.view(|it| it.is_needed(replaced)) {
                     service.free_locks(replaced, None).await?;
                 } else if client.has_ended(&replaced.process).await? {
-                    let proof = "a new process at its address confirmed its exit";
+                    let proof = "a new process at the same address confirmed that the old process has exited";
                     service.record_death(replaced, proof).await?;
                 }
             }

@@ -36,7 +36,7 @@ pub(crate) async fn run(
         if let Some(client) = address.and_then(|it| Client::new(&it, options).ok())
             && let Err(error) = delete(&registry, &client, take).await
         {
-            tracing::warn!(server, %error, "the uploads of an ended session are not deleted");
+            tracing::warn!(server, %error, "cannot delete the uploads of an ended session");
         }
     }
 }

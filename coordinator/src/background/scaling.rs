@@ -54,7 +54,10 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
         .await
         {
             if !matches!(answer, Proposed::Applied(_)) {
-                tracing::debug!(?answer, "a decision about a server group is not applied");
+                tracing::debug!(
+                    ?answer,
+                    "cannot apply a scaling decision for a server group"
+                );
             }
         }
     }
@@ -186,7 +189,7 @@ impl Proposer<'_> {
                 {
                     "" => (
                         ServerAction::Failed,
-                        "its warm-up has not ended in 5 minutes".to_owned(),
+                        "its warm-up did not finish within 5 minutes".to_owned(),
                     ),
                     what => (
                         ServerAction::Abandoned,

@@ -71,7 +71,7 @@ pub(crate) async fn run(registry: RaftRegistry, service: BackgroundService) {
                 open.statements.remove(job);
             }),
             // The next round records the same statements again. That is harmless if this attempt did succeed.
-            failed => tracing::debug!(?failed, "the usage of statements is not recorded yet"),
+            failed => tracing::debug!(?failed, "cannot record statement usage; will retry"),
         }
     }
 }

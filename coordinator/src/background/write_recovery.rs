@@ -61,7 +61,8 @@ impl Recovery {
     async fn run(self, registry: RaftRegistry) {
         let job = JobId(self.statement.job);
         let CommitLookup { is_found, doubt } = self.until_decided().await;
-        tracing::info!(job_id = %job, is_found, doubt, "the outcome of a write whose Spark server was lost");
+        tracing::info!(job_id = %job, is_found, doubt, "checked whether a write was committed before its \
+            Spark server was lost");
         let outcome = if !doubt.is_empty() {
             Outcome::Unknown(doubt)
         } else if is_found {
@@ -96,7 +97,7 @@ impl Recovery {
                 None => "its session has no Spark server".to_owned(),
                 Some((client, query)) => match decide(&client, &query).await {
                     Ok(Some(lookup)) => return lookup,
-                    Ok(None) if death.is_some() => "a request of the dead server may still arrive".to_owned(),
+                    Ok(None) if death.is_some() => "a commit sent by the dead server may still take effect".to_owned(),
                     Ok(None) => "the commit is not in the table's log, but there is no proof that the server is dead".to_owned(),
                     Err(error) => format!("the table's log is unavailable: {}", error.error.message),
                 },
@@ -104,7 +105,7 @@ impl Recovery {
             tracing::debug!(
                 job = self.statement.job,
                 doubt,
-                "the outcome of a commit is open"
+                "the outcome of a commit is still unknown"
             );
             let since_ms = write.lost_at_ms.max(death.map_or(0, |it| it.at_ms));
             if self.service.now_ms().saturating_sub(since_ms) > MAX_DOUBT_MS {

@@ -36,7 +36,7 @@ pub(super) enum Command {
 const INSTALL_COMPLETIONS: &str = "\
 To install them for your user:
   bash  libra completions bash > ~/.local/share/bash-completion/completions/libra
-  zsh   libra completions zsh > a folder of $fpath, as _libra
+  zsh   libra completions zsh > ~/.zfunc/_libra  # or another folder; it must be in $fpath
   fish  libra completions fish > ~/.config/fish/completions/libra.fish";
 
 #[derive(Debug, Args)]

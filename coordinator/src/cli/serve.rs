@@ -130,7 +130,7 @@ fn check_audit(config: &Config) -> Result<(), Failure> {
     match check_audit_file(file) {
         Err(error) if !is_created_later => {
             let message = format!(
-                "libra.audit.file: cannot write `{}`: {error}; allowed: a file in an existing folder, which the node's user may write",
+                "libra.audit.file: cannot write `{}`: {error}; allowed: a writable file in an existing folder",
                 file.display()
             );
             Err(Failure::new(EXIT_USAGE, &io::Error::other(message)))

@@ -24,7 +24,7 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
         scrape
             .gauge(
                 "libra_scheduler_slots_taken",
-                "Slots of the server that are taken, by running statements and clean-ups",
+                "Server slots in use by running statements and clean-ups",
             )
             .label("server", &server)
             .set(service.view(|registry| registry.slots_taken(&server)));
@@ -52,7 +52,7 @@ fn collect_registry(scrape: &mut Scrape, registry: &Registry) {
     scrape
         .gauge(
             "libra_batches_awaiting_proof",
-            "Batches with a lost driver that cannot restart, because their program may still run",
+            "Batches that cannot restart because their lost driver may still be running",
         )
         .set(lost.count() as u64);
     scrape
@@ -76,7 +76,7 @@ fn collect_registry(scrape: &mut Scrape, registry: &Registry) {
     scrape
         .gauge(
             "libra_scheduler_queued_bytes",
-            "Bytes of the texts of all queued statements",
+            "Total text size of all queued statements, in bytes",
         )
         .set(totals.queued_bytes);
     scrape
@@ -88,7 +88,7 @@ fn collect_registry(scrape: &mut Scrape, registry: &Registry) {
     scrape
         .gauge(
             "libra_registry_inline_result_bytes",
-            "Bytes of small results that the registry holds itself, in memory",
+            "Bytes of small results stored inline in the registry's memory",
         )
         .set(totals.inline_bytes);
     scrape
@@ -131,7 +131,7 @@ fn collect_locks(scrape: &mut Scrape, service: &BackgroundService) {
         scrape
             .gauge(
                 "libra_table_locks",
-                "Locks of tables in the whole cluster by state: waiting, held, granted, streaming, stuck",
+                "Table locks in the whole cluster by state: waiting, held, granted, streaming, stuck",
             )
             .label("state", state)
             .set(states.clone().filter(|it| *it == state).count() as u64);
@@ -147,13 +147,13 @@ pub(super) fn collect_lease(scrape: &mut Scrape, lease: Option<&Lease>) {
     scrape
         .gauge(
             "libra_lease_held",
-            "1 while this node may act for its sessions, else 0; always 1 in a cluster of one",
+            "1 while this node holds the lease for its sessions, else 0; always 1 in a single-node cluster",
         )
         .set(held);
     scrape
         .gauge(
             "libra_lease_remaining_seconds",
-            "Time left of this node's lease; 0 when it has expired, or in a cluster of one",
+            "Time until this node's lease expires; 0 if expired, or in a single-node cluster",
         )
         .set_float(left.as_secs_f64());
     scrape.counter(

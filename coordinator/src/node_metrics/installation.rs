@@ -22,7 +22,7 @@ pub(super) fn collect(scrape: &mut Scrape, data_dir: &Path) {
         scrape
             .gauge(
                 "libra_disk_total_bytes",
-                "Bytes of the file system that holds the data directory",
+                "Total size of the file system that holds the data directory",
             )
             .set(stat.f_blocks.saturating_mul(stat.f_frsize));
     }

@@ -48,7 +48,7 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
             scrape
                 .gauge(
                     "libra_pool_share",
-                    "Slots of one server that the pool gets when all pools are busy",
+                    "Statement slots per server that the pool gets when all pools are busy",
                 )
                 .label("pool", name)
                 .set(share);

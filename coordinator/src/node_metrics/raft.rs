@@ -44,7 +44,7 @@ fn collect_group(scrape: &mut Scrape, status: &Status) {
             scrape
                 .gauge(
                     "libra_raft_member_lag_entries",
-                    "Log entries that the member is behind the leader; only on the leader",
+                    "Replication lag of the member, in log entries; reported only by the leader",
                 )
                 .label("node", member.node_id)
                 .set(lag);
@@ -65,13 +65,13 @@ fn collect_log(scrape: &mut Scrape, status: &Status) {
     scrape
         .gauge(
             "libra_raft_durable_index",
-            "Index up to which the log is known to be durable here",
+            "Index of the last log entry known to be durable on this node",
         )
         .set(status.durable_index);
     scrape
         .gauge(
             "libra_raft_snapshot_index",
-            "Index up to which the newest snapshot reaches; 0 without one",
+            "Last log index in the newest snapshot; 0 if there is no snapshot",
         )
         .set(status.snapshot_index);
     scrape

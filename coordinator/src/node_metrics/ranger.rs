@@ -9,8 +9,8 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
     let age_ms = service
         .view(|it| it.ranger_status(now_ms))
         .map(|it| it.age_ms);
-    let help =
-        "Time since the last successful poll of Ranger, up to 60 s too long; 0 without a copy";
+    let help = "Time since the last successful Ranger poll (may be up to 60 s too high); 0 if Libra has no copy of \
+         the policies";
     scrape
         .gauge("libra_ranger_poll_age_seconds", help)
         .set(age_ms.flatten().unwrap_or_default() / 1_000);

@@ -30,7 +30,7 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
         scrape
             .gauge(
                 "libra_server_group_needed_servers",
-                "Spark servers that the load of the server group needs",
+                "Spark servers needed for the server group's load",
             )
             .label("server_group", name)
             .set(group.need);
@@ -44,7 +44,7 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService) {
         scrape
             .gauge(
                 "libra_server_group_failed_starts",
-                "Starts of Spark servers that have failed in a row",
+                "Consecutive failed starts of Spark servers",
             )
             .label("server_group", name)
             .set(group.failed_starts.map_or(0, |it| it.count));

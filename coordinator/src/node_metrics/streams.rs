@@ -63,7 +63,7 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService, labels: 
         *failures.entry((stream.pool.clone(), name)).or_default() += 1;
     }
     for ((pool, name), count) in failures {
-        let help = "Streaming queries whose statement or batch has failed in the last 5 minutes";
+        let help = "Streaming queries whose statement or batch job failed in the last 5 minutes";
         scrape
             .gauge("libra_stream_recent_failures", help)
             .label("pool", pool)
@@ -81,21 +81,21 @@ pub(super) fn collect(scrape: &mut Scrape, service: &BackgroundService, labels: 
         };
         set(
             "libra_stream_input_rows_per_second",
-            "Rate at which rows arrived at the last progress of the streaming query",
+            "Input rate in the streaming query's last progress report",
             streams
                 .iter()
                 .fold(0.0, |sum, it| sum + it.input_rows_per_second()),
         );
         set(
             "libra_stream_stalled_seconds",
-            "For how long the next progress of the streaming query is overdue",
+            "Time since the streaming query's next progress report was due",
             seconds(streams.iter().map(|it| it.stalled_ms(now_ms)).max()),
         );
         let lag_ms = streams.iter().filter_map(|it| it.lag_ms).max();
         if lag_ms.is_some() || streams.is_empty() {
             set(
                 "libra_stream_lag_seconds",
-                "How far the streaming query was behind its input at its last progress",
+                "How far the streaming query was behind its input in its last progress report",
                 seconds(lag_ms),
             );
         }

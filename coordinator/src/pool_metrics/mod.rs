@@ -60,7 +60,8 @@ impl PoolMetrics {
         let _ = failed.with_label_values(&[SPARK_ERROR]);
         let reuse = counter(
             "libra_result_reuse_total",
-            "Queries that succeeded while reuse was on, by outcome: shortcut, hit, miss or refused",
+            "Queries that succeeded with the result cache on, by outcome: shortcut (hit without Spark), hit, miss \
+             or refused (not cacheable)",
             &["outcome"],
         )?;
         for outcome in ["shortcut", "hit", "miss", "refused"] {

@@ -63,7 +63,8 @@ impl Environment {
         for (row, address) in config.node.ports() {
             let listener = match listen(row.key, address).await {
                 Err(error) if row.is_optional_at(address) => {
-                    tracing::warn!(%error, "these clients are not served here: set {}", row.key);
+                    tracing::warn!(%error, "cannot listen on an optional port, so its protocol is off on this \
+                        node: set {} to a free port", row.key);
                     continue;
                 }
                 listener => listener?,

@@ -42,7 +42,9 @@ pub(super) async fn leave(parts: &Parts, actors: &Actors) {
         // calls to a stopped node would have to time out.
         let followed = parts.results.fence().wait_for_successors(&writers);
         if timeout(RESULTS_TIMEOUT, followed).await.is_err() {
-            tracing::debug!("not all new owners have asked for results");
+            tracing::debug!(
+                "timed out waiting for the sessions' new nodes to request the stored results"
+            );
         }
     };
     if timeout(SESSIONS_TIMEOUT, drain).await.is_err() {
@@ -97,7 +99,7 @@ async fn retry_until_drained<F: Future<Output = Proposed>>(
             Proposed::Applied(_) => return Ok(()),
             Proposed::Rejected(rejection) if rejection.code() == RejectionCode::StaleBoot => {
                 tracing::debug!(
-                    "sessions not moved yet: the registry knows another process of this node"
+                    "sessions not moved yet: the cluster has not registered this node since its last start"
                 );
             }
             Proposed::Rejected(rejection) => return Err(rejection),

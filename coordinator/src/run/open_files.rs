@@ -12,7 +12,7 @@ pub(super) fn prepare(config: &mut Config) {
         maximum: limit.maximum,
     };
     if let Err(error) = setrlimit(Resource::Nofile, highest) {
-        tracing::debug!(%error, "the limit of open files stays as it is");
+        tracing::debug!(%error, "cannot raise the open file limit");
     }
     let Some(files) = getrlimit(Resource::Nofile).current else {
         return;
@@ -22,8 +22,8 @@ pub(super) fn prepare(config: &mut Config) {
     let connections = &mut config.limits.connections;
     if *connections > max {
         tracing::warn!(
-            "this process may open {files} files, which is enough for {max} connections of clients, not for \
-             {connections} (libra.limits.connections): raise the limit (ulimit -n)"
+            "the open file limit of {files} allows only {max} client connections, but libra.limits.connections is \
+             {connections}: raise the open file limit (ulimit -n)"
         );
         *connections = max;
     }

@@ -48,14 +48,14 @@ impl ResultMetrics {
         let read = IntCounterVec::new(
             Opts::new(
                 "libra_results_read_bytes_total",
-                "Bytes of result files read for clients, by where they were: this node's disk, its memory, another node",
+                "Bytes of result files read for clients, by source: local disk, local memory or another node",
             ),
             &["from"],
         )?;
         let repaired = IntCounterVec::new(
             Opts::new(
                 "libra_results_copies_repaired_total",
-                "Lost copies of results that the leader replaced, by outcome",
+                "Attempts by the leader to replace a lost copy of a result, by outcome",
             ),
             &["outcome"],
         )?;

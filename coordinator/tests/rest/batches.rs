@@ -449,7 +449,7 @@ async fn only_who_may_run_code_can_submit_programs() {
     let node = TestNode::with_users().await;
     let bob = node.user("bob").await;
     let reader = node.user_with_role("bob", "reader").await;
-    assert_runs_no_programs(&reader, "only reads").await;
+    assert_runs_no_programs(&reader, "is read-only").await;
     bob.post(BATCHES, PROGRAM).await.assert_status(201);
 
     let on = Settings {

@@ -425,7 +425,7 @@ async fn everybody_sees_what_the_api_would_show_them() {
     admin.submit("SELECT 'of root'").await;
     page(ann, "/statements?state=running")
         .await
-        .assert_contains("Of all users 2 run, all of pool default");
+        .assert_contains("Across all users, 2 run, all of pool default");
     page(viewer, "/sql")
         .await
         .assert_contains("Viewers run nothing.");

@@ -40,7 +40,7 @@ async fn sessions_are_made_listed_and_closed() {
     );
     let holder = minted.json["sessionId"].as_str().unwrap();
     let detail = third.json["detail"].as_str().unwrap();
-    for part in ["all 2 sessions", holder, "user-alice is closed in"] {
+    for part in ["all 2 sessions", holder, "user-alice will be closed in"] {
         assert!(detail.contains(part), "{part}: {detail}");
     }
     // user-alice has an idle timeout of 5 minutes, the other session one of 30 minutes.

@@ -117,7 +117,7 @@ async fn a_wrong_call_is_an_answer_that_says_what_is_allowed() {
         (
             "query",
             json!({"sql": "USE sales"}),
-            "write full names, use WITH",
+            "Use fully qualified names and WITH",
         ),
         ("execute", json!({"sql": "DROP TABLE t"}), "libra.mcp"),
         (

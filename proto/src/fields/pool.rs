@@ -22,7 +22,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "weight",
             label: "Weight",
-            help: "Share of the slots, relative to the other pools",
+            help: "The pool's share of the statement slots, relative to the other pools",
             kind: Kind::Whole { min: 1, max: MAX },
             if_missing: Refuse,
             get: |pool| json!(pool.weight),
@@ -31,7 +31,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "minShare",
             label: "Minimum share",
-            help: "Slots that the pool gets before other pools get more than their own minimum",
+            help: "Slots that the pool gets first, before any other pool exceeds its minimum share",
             kind: Kind::Whole { min: 0, max: MAX },
             if_missing: Refuse,
             get: |pool| json!(pool.min_share),
@@ -76,7 +76,8 @@ impl FieldTable for PoolRecord {
         Field {
             name: "maxStalenessSeconds",
             label: "Oldest reused result (seconds)",
-            help: "Maximum age of a cached result that may miss running and outside writes",
+            help: "Maximum age of a cached result. Such a result may not reflect writes in progress or writes \
+                made outside Libra",
             kind: Kind::Limit { max: MAX },
             if_missing: Reset,
             get: |pool| limit(pool.max_staleness_seconds),
@@ -85,7 +86,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "reservedSlots",
             label: "Reserved slots",
-            help: "Slots of each Spark server that no other pool takes. The pool `interactive` has 1 by default",
+            help: "Slots reserved for this pool on each Spark server. The pool `interactive` has 1 by default",
             kind: Kind::Whole { min: 0, max: MAX },
             if_missing: Reset,
             get: |pool| json!(pool.reserved_slots),
@@ -94,7 +95,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "reservedCores",
             label: "Reserved cores",
-            help: "Cores of each Spark server that no other pool takes. The pool `interactive` has 1 by default. \
+            help: "Cores reserved for this pool on each Spark server. The pool `interactive` has 1 by default. \
                    Needs Libra's plug-in in Spark",
             kind: Kind::Whole { min: 0, max: MAX },
             if_missing: Reset,
@@ -142,7 +143,7 @@ impl FieldTable for PoolRecord {
         Field {
             name: "defaultForUsers",
             label: "Default pool of these users",
-            help: "The users whose statements run in this pool if they select none",
+            help: "The users whose statements run in this pool unless they select another pool",
             kind: Kind::Names,
             if_missing: Keep,
             get: |pool| json!(pool.default_for.clone().unwrap_or_default().users),
@@ -151,7 +152,8 @@ impl FieldTable for PoolRecord {
         Field {
             name: "defaultForGroups",
             label: "Default pool of these groups",
-            help: "The groups whose members have this default pool. A pool that lists the user by name takes precedence",
+            help: "The groups whose members use this pool by default. A pool that lists the user by name \
+                takes precedence",
             kind: Kind::Names,
             if_missing: Keep,
             get: |pool| json!(pool.default_for.clone().unwrap_or_default().groups),

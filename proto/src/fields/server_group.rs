@@ -28,7 +28,8 @@ impl FieldTable for ServerGroupSettings {
         Field {
             name: "sharing",
             label: "sharing",
-            help: "Who gets a session, or a server, of their own. auto = as the group `default`, on shared servers",
+            help: "Whether users share sessions and servers. auto = the sharing level of the group `default`, \
+             but never with a separate server per user or session",
             kind: Kind::Choice(Sharing::LABELS),
             if_missing: Keep,
             get: |group| json!(group.sharing().label()),
@@ -106,8 +107,8 @@ impl FieldTable for ServerGroupSettings {
         Field {
             name: "config",
             label: "config",
-            help: "Spark settings, on top of `spark.launch.config`. Secrets are hidden. A value that is sent back \
-                   as it was shown keeps its secret",
+            help: "Spark settings, on top of `spark.launch.config`. Secrets are hidden. To keep a secret, \
+                send its masked value back unchanged",
             kind: Kind::SparkConfig,
             if_missing: Reset,
             get: |group| json!(group.conf),

@@ -97,7 +97,7 @@ impl Grant {
             Right::Code if object.trim().is_empty() => Ok((ObjectKind::Code, Vec::new())),
             Right::Code => Err(error(
                 "object",
-                "nothing, because the right CODE has no object",
+                "none; the right CODE takes no object, so remove the object",
             )),
             Right::Path => {
                 parse_path(object).ok_or(error("object", "a path, such as `s3a://data/in`"))

@@ -161,7 +161,7 @@ text_id!(
     /// A pool's name. The REST API, the admin API and allocation files allow the same names.
     PoolName,
     "pool name",
-    "1 to 128 printable ASCII characters, no `/`, no space at its ends",
+    "1 to 128 printable ASCII characters, no `/`, no leading or trailing space",
     |bytes| {
         (1..=128).contains(&bytes.len())
             && bytes.iter().all(|b| matches!(b, b' '..=b'~') && *b != b'/')

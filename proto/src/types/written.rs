@@ -19,7 +19,7 @@ impl Written {
         match self {
             Self::Unspecified => None,
             Self::Yes => {
-                Some("The statement ran to its end, so do not run it again (written: yes).")
+                Some("The statement ran to completion, so do not run it again (written: yes).")
             }
             Self::No => Some("The statement has changed no data (written: no)."),
             Self::Unknown => Some(

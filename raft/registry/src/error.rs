@@ -16,7 +16,7 @@ pub enum RestoreError {
     #[error("snapshot has feature level {found}, this version understands up to {known}")]
     TooNew { found: u32, known: u32 },
     /// The snapshot has a record of a kind that this version of Libra does not know.
-    #[error("snapshot record {position} is of a kind that is not known here")]
+    #[error("snapshot record {position} has a type that this version does not know")]
     UnknownKind {
         /// Position of the record in the snapshot, from 0.
         position: usize,

@@ -126,9 +126,9 @@ pub(super) fn unreported_loss<'a>(session: &'a SessionRecord, user: &str) -> Opt
 /// The error of a statement that is refused because of lost state. `is_partial` = the rest of the state was restored.
 pub(super) fn refusal(reason: &str, is_partial: bool) -> StatementError {
     let loss = if is_partial {
-        "the session continues in another Spark session, but some of the state that earlier statements set is lost"
+        "your session was moved to a new Spark session, and some state set by earlier statements was lost"
     } else {
-        "the Spark session of earlier statements is gone, and so is its state: the current schema, settings, temporary \
+        "the previous Spark session was lost, along with its state: the current schema, settings, temporary \
          views, variables, functions"
     };
     ErrorClass::SessionReset.error(format!(

@@ -336,7 +336,8 @@ fn end_of(
         | StatementState::Cancelled => return statement,
     };
     let message = format!(
-        "this cluster was restored from a backup in which the statement was {was}: it may have run since"
+        "this cluster was restored from a backup in which the statement was {was}: the statement may have \
+         run after the backup was taken"
     );
     statement.set_state(StatementState::Failed);
     statement.set_written(statement.written_if_it_can(Written::Unknown));
@@ -361,7 +362,8 @@ fn ended_batches(
         if !batch.state().has_ended() {
             let was = batch.state().label();
             let message = format!(
-                "this cluster was restored from a backup in which the batch was {was}: it may have run since"
+                "this cluster was restored from a backup in which the batch was {was}: the batch may have \
+                 run after the backup was taken"
             );
             batch.set_state(BatchState::Failed);
             batch.error = Some(ErrorClass::OutcomeUnknown.error(message));

@@ -220,7 +220,7 @@ impl Registry {
         {
             Some("it has reached max-age-hours")
         } else if kept.any(|it| now_ms.saturating_sub(it.completed_at_ms) >= MAX_KEPT_SLOT_MS) {
-            Some("a statement that ended 5 minutes ago still has tasks there")
+            Some("a statement that ended 5 minutes ago still has tasks on this server")
         } else {
             None
         }

@@ -379,7 +379,7 @@ fn check_session(session: &SessionRecord) -> Result<(), RestoreError> {
     if session.state() == SessionState::Unspecified {
         return Err(inconsistent(
             format!("session {id}"),
-            "has no state known here",
+            "has an unknown state",
         ));
     }
     Ok(())
@@ -388,13 +388,10 @@ fn check_session(session: &SessionRecord) -> Result<(), RestoreError> {
 fn check_statement(statement: &StatementRecord, last_job: u64) -> Result<(), RestoreError> {
     let what = || format!("statement {}", JobId(statement.job));
     if statement.state() == StatementState::Unspecified {
-        return Err(inconsistent(what(), "has no state known here"));
+        return Err(inconsistent(what(), "has an unknown state"));
     }
     if statement.job == 0 || statement.job > last_job {
-        return Err(inconsistent(
-            what(),
-            "has a number that was never given out",
-        ));
+        return Err(inconsistent(what(), "has an id that was never assigned"));
     }
     Ok(())
 }
@@ -402,13 +399,10 @@ fn check_statement(statement: &StatementRecord, last_job: u64) -> Result<(), Res
 fn check_batch(batch: &BatchRecord, last_batch: u64) -> Result<(), RestoreError> {
     let what = || format!("batch {}", BatchId(batch.batch));
     if batch.state() == BatchState::Unspecified {
-        return Err(inconsistent(what(), "has no state known here"));
+        return Err(inconsistent(what(), "has an unknown state"));
     }
     if batch.batch == 0 || batch.batch > last_batch {
-        return Err(inconsistent(
-            what(),
-            "has a number that was never given out",
-        ));
+        return Err(inconsistent(what(), "has an id that was never assigned"));
     }
     Ok(())
 }

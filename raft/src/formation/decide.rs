@@ -92,7 +92,8 @@ pub(super) fn decide(this_node: &ThisNode, round: &Round) -> Step {
 fn step_into_group(this_node: &ThisNode, answers: &BTreeMap<u64, Answer>) -> Option<Step> {
     let grouped = || answers.iter().filter(|(_, answer)| answer.initialised);
     if let Some((id, _)) = grouped().find(|(_, answer)| answer.knows_me) {
-        let reason = format!("the leader of node {id}'s cluster will send the log");
+        let reason =
+            format!("node {id} is already in a cluster; its leader will send the log to this node");
         return Some(Step::Wait { reason });
     }
     let leader = grouped().find_map(|(_, answer)| answer.leader.clone());

@@ -28,13 +28,13 @@ pub(crate) fn peers_hash(options: &Options) -> u64 {
 fn refusal(me: &Identity, request: &wire::HelloRequest) -> String {
     if request.cluster_name != me.cluster_name {
         return format!(
-            "it is in cluster `{}`, not in `{}`: correct the cluster's name or the peers",
+            "it is in cluster `{}`, not in `{}`: correct libra.cluster.name or libra.cluster.peers",
             me.cluster_name, request.cluster_name
         );
     }
     if request.to_node != 0 && request.to_node != me.node_id.0 {
         return format!(
-            "the node at `{}` is node {}, not node {}: correct the peers",
+            "the node at `{}` is node {}, not node {}: correct libra.cluster.peers",
             me.address, me.node_id, request.to_node
         );
     }
@@ -49,7 +49,7 @@ fn refusal(me: &Identity, request: &wire::HelloRequest) -> String {
     }
     if request.address == me.address {
         return format!(
-            "node {} has the address `{}` of node {}",
+            "node {} uses the address `{}`, which belongs to node {}",
             request.node_id, me.address, me.node_id
         );
     }

@@ -51,7 +51,7 @@ fn judge(membership: &Membership, applicant: &Applicant) -> Verdict {
     let clash = nodes.find(|(id, other)| *id != node_id && other.address == peer.address);
     if let Some((other, _)) = clash {
         return refuse(format!(
-            "node {node_id} has the address `{}` of node {other}",
+            "node {node_id} uses the address `{}`, which belongs to node {other}",
             peer.address
         ));
     }

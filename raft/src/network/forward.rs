@@ -111,7 +111,7 @@ fn proposed(response: wire::ProposeResponse) -> Result<Attempt<(Applied, u64)>, 
             needed_bytes: full.needed_bytes,
         }),
         None => Err(ProposeError::unknown(
-            "the leader's answer comes from a newer version of Libra",
+            "cannot read the response: the leader runs a newer version of Libra",
         )),
     }
 }
@@ -148,7 +148,7 @@ pub(crate) async fn change_members(
     };
     match timeout_at(deadline, client.change_members(request)).await {
         Ok(Ok(response)) => response.into_inner().result.unwrap_or_else(|| {
-            let reason = "the leader's answer comes from a newer version of Libra";
+            let reason = "cannot read the response: the leader runs a newer version of Libra";
             ChangeResponse::Later(reason.to_owned())
         }),
         Ok(Err(status)) => ChangeResponse::Later(format!(
@@ -195,7 +195,8 @@ pub(crate) async fn join(
     let mut client = peers
         .at(address, ConnectionKind::Requests)
         .map_err(|error| error.to_string())?;
-    let newer = || "the answer comes from a newer version of Libra".to_owned();
+    let newer =
+        || "cannot read the response: the other node runs a newer version of Libra".to_owned();
     match timeout(limit, client.join(request)).await {
         Ok(Ok(response)) => response.into_inner().result.ok_or_else(newer),
         Ok(Err(status)) => Err(status.message().to_owned()),

@@ -148,24 +148,24 @@ impl Peers {
     /// Why a message is not for this node; `None` if the message is for this node.
     pub(crate) fn misdirected(&self, envelope: Option<&wire::Envelope>) -> Option<String> {
         let Some(envelope) = envelope else {
-            return Some("a message without an envelope".to_owned());
+            return Some("the message has no envelope".to_owned());
         };
         let me = &self.me;
         if envelope.cluster_name != me.cluster_name {
             return Some(format!(
-                "a message of cluster `{}`, this node is in `{}`",
+                "the message is from cluster `{}`, but this node is in `{}`",
                 envelope.cluster_name, me.cluster_name
             ));
         }
         if envelope.to_node != me.node_id.0 {
             return Some(format!(
-                "a message for node {}, this is node {}",
+                "the message is for node {}, but this is node {}",
                 envelope.to_node, me.node_id
             ));
         }
         if !envelope.to_store_uuid.is_empty() && envelope.to_store_uuid != me.store_uuid {
             return Some(format!(
-                "a message for store {} of node {}, its store is {} now",
+                "the message is for store {} of node {}, but that node now has store {}",
                 envelope.to_store_uuid, me.node_id, me.store_uuid
             ));
         }

@@ -88,7 +88,9 @@ pub(crate) async fn first(
 async fn next(
     parts: &mut Streaming<wire::SnapshotPart>,
 ) -> Result<Option<wire::snapshot_part::Part>, Status> {
-    let late = |_elapsed| Status::deadline_exceeded("the next part of the snapshot is missing");
+    let late = |_elapsed| {
+        Status::deadline_exceeded("the next part of the snapshot did not arrive in time")
+    };
     let part = tokio::time::timeout(PART_TIMEOUT, parts.message()).await;
     Ok(part.map_err(late)??.and_then(|part| part.part))
 }
@@ -165,7 +167,7 @@ async fn hand_over(
         };
         let (file, found) = blocking(read).await?;
         if found != file.meta {
-            let reason = "the snapshot differs from what was announced";
+            let reason = "the snapshot does not match the metadata sent with it";
             return Err(Status::data_loss(reason));
         }
         let installed = Box::pin(raft.install_full_snapshot(vote, into_snapshot(file))).await;

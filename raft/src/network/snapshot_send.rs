@@ -31,7 +31,7 @@ pub(super) enum SendError {
     Read(#[from] io::Error),
     #[error("snapshot refused: {code}: {message}")]
     Refused { code: Code, message: String },
-    #[error("no progress of the snapshot within {limit:?}")]
+    #[error("the snapshot transfer made no progress for {limit:?}")]
     TimedOut { limit: Duration },
     #[error(transparent)]
     Malformed(#[from] Malformed),

@@ -26,7 +26,7 @@ pub(super) fn check_dir(options: &Options, log_dir: &Path) -> Result<Marker, Sta
         return Err(StartError::Guard {
             path: dir.join("marker"),
             found: "missing".to_owned(),
-            expected: "the marker of the log beside it",
+            expected: "a marker file for the existing log",
         });
     };
     check_owner(&marker, options)?;

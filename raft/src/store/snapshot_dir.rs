@@ -191,14 +191,17 @@ fn check_covered(
     let found = match refused.first() {
         Some((path, error)) => format!("{} refused: {}", path.display(), chain(error)),
         None => match meta.last_log_id {
-            Some(id) => format!("one up to index {}", id.index),
+            Some(id) => format!("a snapshot at index {}", id.index),
             None => "none".to_owned(),
         },
     };
     Err(StartError::Snapshot {
         path: dir.to_owned(),
         found,
-        expected: format!("one from index {} on, where the log begins", purged.index),
+        expected: format!(
+            "a snapshot at index {} or later (the log begins there)",
+            purged.index
+        ),
     })
 }
 

@@ -113,7 +113,7 @@ async fn refuses_an_outdated_log() {
     node.shutdown().await.unwrap();
     fs::remove_dir_all(dir.path().join("log")).unwrap();
     copy_dir(copy.path(), &dir.path().join("log"));
-    let words = ["vote", "its marker expects", "new learner"];
+    let words = ["vote", "its marker file expects", "new learner"];
     let error = refused(options(dir.path()), &words).await;
     assert!(matches!(error, StartError::Older { .. }), "{error}");
 }

@@ -114,8 +114,8 @@ class Rest:
 class LivySession:
     """A SQL session on Livy's port at HOST:PORT. `fields` are added to the request that opens it."""
 
-    def __init__(self, address, token, **fields):
-        self.url, self.headers = f"http://{address}/sessions", {"Authorization": f"Bearer {token}"}
+    def __init__(self, address, token, tls=False, **fields):
+        self.url, self.headers = f"{'https' if tls else 'http'}://{address}/sessions", {"Authorization": f"Bearer {token}"}
         opened = self.call("POST", body={"kind": "sql", **fields})
         self.url += f"/{opened['id']}"
 

@@ -4,13 +4,13 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use libra_dev::programs::catalog_conf;
 use tempfile::TempDir;
 
 use super::cluster::ClusterBuilder;
 use super::ports::free_port;
-use super::process::GroupProcess;
+use super::process::{GroupProcess, Signal};
 use super::spark::{SparkBuilder, build_plugin, built_plugin, spark_in};
 use super::variables::required;
 use super::wait::until;
@@ -70,6 +70,17 @@ impl Metastore {
             process.kill()?;
         }
         Ok(())
+    }
+
+    /// Sends a signal, such as SIGSTOP or SIGCONT.
+    ///
+    /// # Errors
+    /// If it is not running.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        let process = self.process.as_ref();
+        process
+            .context("the metastore does not run")?
+            .signal(signal)
     }
 
     /// Starts it again, on the same port and with the same tables.

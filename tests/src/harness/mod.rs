@@ -58,7 +58,7 @@ pub use lake::{Catalog, Lake, ObjectStore};
 pub use libra::{ADMIN_TOKEN, Libra, LibraBuilder, ProcessOptions, built_binary, libra_binary};
 pub use marker::Marker;
 pub use metastore::Metastore;
-pub use past::restore_past;
+pub use past::{admin_request, restore_past};
 pub use ports::{free_port, free_ports};
 pub use process::{GroupProcess, Signal};
 pub use provider::IdentityProvider;

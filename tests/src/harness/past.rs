@@ -30,7 +30,7 @@ pub async fn restore_past(
     let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.grpc()))?;
     let mut admin = AdminClient::new(endpoint.connect().await?);
     let mut parts = admin
-        .backup(request(BackupRequest::default(), token)?)
+        .backup(admin_request(BackupRequest::default(), token)?)
         .await?
         .into_inner();
     let mut file = Vec::new();
@@ -47,12 +47,16 @@ pub async fn restore_past(
         .chain(data)
         .map(|part| RestoreRequest { part: Some(part) });
     admin
-        .restore(request(stream::iter(requests), token)?)
+        .restore(admin_request(stream::iter(requests), token)?)
         .await?;
     Ok(())
 }
 
-fn request<T>(message: T, token: Option<&str>) -> Result<Request<T>> {
+/// A request for the admin API, with a token if there is one.
+///
+/// # Errors
+/// If the token is no valid header.
+pub fn admin_request<T>(message: T, token: Option<&str>) -> Result<Request<T>> {
     let mut request = Request::new(message);
     if let Some(token) = token {
         request

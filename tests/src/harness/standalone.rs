@@ -283,7 +283,10 @@ impl Standalone {
     }
 
     /// The processes of the worker whose command line contains `text`, each with its command line.
-    fn processes(&self, text: &str) -> Result<BTreeMap<u32, String>> {
+    ///
+    /// # Errors
+    /// If the processes of this machine cannot be listed.
+    pub fn processes(&self, text: &str) -> Result<BTreeMap<u32, String>> {
         let mut found = BTreeMap::new();
         for entry in fs::read_dir("/proc")? {
             let entry = entry?;
@@ -324,8 +327,16 @@ impl Standalone {
     /// # Errors
     /// If the process has ended.
     pub fn kill(pid: u32) -> Result<()> {
+        Self::signal(pid, Signal::KILL)
+    }
+
+    /// Sends a signal to a process.
+    ///
+    /// # Errors
+    /// If the process has ended.
+    pub fn signal(pid: u32, signal: Signal) -> Result<()> {
         let pid = Pid::from_raw(i32::try_from(pid)?).context("process 0")?;
-        Ok(kill_process(pid, Signal::KILL)?)
+        Ok(kill_process(pid, signal)?)
     }
 
     /// Waits until there are no applications, drivers or driver processes.

@@ -21,6 +21,7 @@ mod restarts;
 mod run_as;
 pub mod server_groups;
 pub mod shortcuts;
+mod soak;
 mod steps;
 mod thrift;
 
@@ -58,6 +59,7 @@ const SCENARIOS: &[Entry] = &[
     entry::<run_as::RunAs>("run-as"),
     entry::<server_groups::ServerGroups>("server-groups"),
     entry::<shortcuts::Shortcuts>("shortcuts"),
+    entry::<soak::Soak>("soak"),
     entry::<thrift::Thrift>("thrift"),
 ];
 

@@ -148,7 +148,7 @@ def doctor_says_that_reserves_shrink():
     assert "shrink" not in admin("doctor")
     set_pool("high-priority", reservedSlots=9, reservedCores=2)
     said = admin("doctor")
-    assert "half of its 3 cores, so they shrink from 3 to 1" in said and "5 of 9 for high-priority" in said, said
+    assert "half of its 3 cores, so the reserved cores shrink from 3 to 1" in said and "5 of 9 for high-priority" in said, said
     for pool in ["high-priority", "interactive"]:
         set_pool(pool, reservedCores=0)
     assert "no pool has reserved cores" in admin("doctor")

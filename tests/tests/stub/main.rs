@@ -14,6 +14,7 @@ mod nginx;
 mod pools;
 mod readers;
 mod recovery;
+mod releases;
 mod security;
 mod server;
 mod servers;

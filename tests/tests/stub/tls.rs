@@ -288,7 +288,9 @@ async fn both_nodes_log_a_certificate_with_the_wrong_host_name() -> Result<()> {
     const CAUSE: &str = "certificate not valid for name \"127.0.0.2\"";
     for (node, found) in nodes.iter().zip([
         format!("no answer from node 2 (invalid peer certificate: {CAUSE}"),
-        format!("other nodes cannot call this one, because they refuse its certificate: {CAUSE}"),
+        format!(
+            "other nodes cannot connect to this node, because they refuse its certificate: {CAUSE}"
+        ),
     ]) {
         until_logged(node, &found).await?;
     }

@@ -198,7 +198,7 @@ async fn assigned(me: &Me, state: &mut State, result: &Proposed) {
         Proposed::Rejected(rejection) if rejection.code() == RejectionCode::StaleTerm => {
             tracing::debug!(
                 term = state.leader.term(),
-                "the slots were assigned in an old term"
+                "statements not started: their slots were assigned in an earlier Raft term"
             );
         }
         Proposed::Rejected(rejection) => {
@@ -207,7 +207,7 @@ async fn assigned(me: &Me, state: &mut State, result: &Proposed) {
         Proposed::Unknown(reason) => {
             tracing::debug!(
                 reason,
-                "no answer to starting statements; reading the registry again"
+                "the request to start statements got no response; reading the registry again"
             );
         }
     }

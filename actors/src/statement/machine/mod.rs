@@ -190,7 +190,7 @@ impl Machine {
                     .filter(|_| self.recovery.only_reads)
                     .unwrap_or_else(|| {
                         lost(
-                            "Spark no longer has the part of the result that is missing here",
+                            "Libra is missing part of the result, and Spark no longer has that part",
                             Written::Unknown,
                         )
                     }),
@@ -234,7 +234,7 @@ impl Machine {
     /// How a statement ends when the SparkContext has stopped. `is_harmless`: the statement has certainly
     /// written nothing.
     fn without_context(&self, is_harmless: bool) -> End {
-        const CAUSE: &str = "the SparkContext of Spark has stopped, and Spark must be restarted";
+        const CAUSE: &str = "the SparkContext has stopped, and Spark must be restarted";
         if !is_harmless {
             return unknown(CAUSE);
         }
@@ -323,7 +323,9 @@ impl Machine {
                 KnownStatus::Failed => stop_in_spark(java_error()),
                 KnownStatus::Ending if self.recovery.only_reads => stop_in_spark(java_error()),
                 // The status does not tell whether a write succeeded.
-                KnownStatus::Ending => give_up("a Java error in Spark hides its end"),
+                KnownStatus::Ending => {
+                    give_up("a Java error kept Spark from reporting the outcome")
+                }
                 _ => self.wait(true),
             };
         }

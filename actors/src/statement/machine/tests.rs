@@ -650,7 +650,7 @@ fn a_statement_that_has_moved_is_found_or_sent_with_its_id_or_given_up() {
             &[Event::Failed(Failure::PositionLost)],
             young,
             stop_in_spark(lost(
-                "Spark no longer has the part of the result that is missing here",
+                "Libra is missing part of the result, and Spark no longer has that part",
                 Written::Unknown,
             )),
         ),

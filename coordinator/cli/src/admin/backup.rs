@@ -264,9 +264,9 @@ impl RestoreView {
         let response = &self.response;
         let backup = response.info.clone().unwrap_or_default();
         format!(
-            "The backup is of cluster {}, taken {}: {} sessions, {} statements, {} pools, {} tokens. {} \
-             sessions are reopened with new Spark sessions; {} statements had not ended and fail \
-             with LIBRA_OUTCOME_UNKNOWN; the rows of {} results are lost.",
+            "The backup is of cluster {}, taken {}: {} sessions, {} statements, {} pools, {} tokens. After \
+             the restore, {} sessions are reopened with new Spark sessions; {} unfinished statements fail with \
+             LIBRA_OUTCOME_UNKNOWN; the rows of {} results are lost.",
             backup.cluster_name,
             or_empty(rfc3339(backup.taken_at_ms)),
             response.sessions,
@@ -340,8 +340,9 @@ impl Printable for RestoreView {
         });
         if response.ends_own_token {
             return page.line(
-                "The token of this command is no longer valid. Use an administrator's token of the old cluster, or \
-                 create the empty file new-admin-token in a node's data directory: Libra writes a new token into it.",
+                "The token that you used is no longer valid. Use an admin token from the backed-up cluster. Or \
+                 create an empty file named new-admin-token in a node's data directory, and Libra writes a new \
+                 token into it.",
             );
         }
         page

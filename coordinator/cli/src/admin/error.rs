@@ -14,7 +14,7 @@ use libra_proto::types::Address;
 
 /// Exit code: no coordinator or no leader could be reached. Nothing was changed.
 const EXIT_UNAVAILABLE: u8 = 3;
-const ADVICE_FOR_CA: &str = "name the CA of its certificate with --ca or LIBRA_CA";
+const ADVICE_FOR_CA: &str = "specify the CA of the server's certificate with --ca or LIBRA_CA";
 /// Exit code: timed out. The change may still take effect.
 const EXIT_UNKNOWN: u8 = 4;
 
@@ -59,7 +59,7 @@ pub(super) enum AdminError {
     #[error("not confirmed: nothing was changed")]
     Declined,
     /// The command needs a confirmation, but there is no terminal.
-    #[error("cannot {action} without confirmation, and there is no terminal to ask on")]
+    #[error("cannot {action} without confirmation, and there is no terminal for a prompt")]
     NoTerminal { action: String },
     /// Invalid combination of arguments.
     #[error("{what}")]
@@ -146,10 +146,10 @@ impl AdminError {
             Self::NeedsTls { .. } => ADVICE_FOR_CA,
             Self::TimedOut { .. } => ADVICE_AFTER_TIMEOUT,
             Self::Refused { status, .. } => return explain(status).next,
-            Self::Partial { .. } => "remove the cause, and run the command again",
+            Self::Partial { .. } => "fix the errors above, and run the command again",
             Self::NoTerminal { .. } => "add --yes to confirm",
             Self::Arguments { next, .. } => next,
-            Self::Exists { .. } => "choose another name, or replace it with --force",
+            Self::Exists { .. } => "choose another name, or overwrite the file with --force",
             Self::BackupFormat { .. } => "restore it with the version of Libra that wrote it",
             Self::Damaged { .. } => "make a new backup; this file cannot be restored",
             Self::Declined | Self::File { .. } | Self::Output(_) => return None,

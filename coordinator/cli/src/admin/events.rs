@@ -217,7 +217,7 @@ impl From<Event> for EventView {
             view.text = view.describe(kind);
         } else {
             view.kind = json_name(EventKind::Unspecified);
-            view.text = "unknown event: this command is older than the cluster".to_owned();
+            view.text = "unknown event: this CLI version is older than the cluster's".to_owned();
         }
         view
     }
@@ -285,7 +285,7 @@ impl EventView {
                 (self.from_node, self.to_node) = (Some(it.from_node), Some(it.to_node));
                 self.epoch = Some(it.epoch);
                 format!(
-                    "session {} moved from node {} to node {}, epoch {}, {} continue",
+                    "session {} moved from node {} to node {}, epoch {}, with {} still running",
                     it.session_id,
                     it.from_node,
                     it.to_node,

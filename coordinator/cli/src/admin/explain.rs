@@ -67,13 +67,13 @@ fn next(status: &Status, details: &ErrorDetails) -> Option<String> {
 fn advice_for(code: Code) -> Option<&'static str> {
     match code {
         Code::Unavailable => Some(
-            "`libra admin doctor` shows which nodes can be reached; changes need a majority of \
-             voters. Then run the command again, which is safe",
+            "check with `libra admin doctor` that a majority of the voting nodes can be reached. \
+             Then run the command again, which is safe",
         ),
         Code::DeadlineExceeded | Code::Cancelled => Some(ADVICE_AFTER_TIMEOUT),
         Code::NotFound => Some("the `list` command shows what exists"),
         Code::Unimplemented => Some(
-            "the coordinator is older than this command, or the address is not that of a Libra \
+            "the coordinator's version is older than this CLI's, or the address is not that of a Libra \
              coordinator",
         ),
         Code::ResourceExhausted => Some("try again in a moment"),
@@ -147,7 +147,7 @@ mod tests {
             (
                 Code::Unimplemented,
                 ErrorDetails::new(),
-                Some("older than this command"),
+                Some("older than this CLI"),
             ),
             (
                 Code::DeadlineExceeded,

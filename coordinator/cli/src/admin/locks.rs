@@ -39,7 +39,8 @@ pub(super) async fn locks(
         }
         LocksCommand::Release { owner, sure } => {
             let action = format!("release the locks of {owner}");
-            let consequence = "If its process is only paused or unreachable, it can delete the rows of the next writer.";
+            let consequence = "Make sure that the lock owner has terminated. If it is only paused or unreachable, \
+                it can resume and delete rows that the next writer adds.";
             confirm(sure.yes, &action, consequence)?;
             let request = ReleaseLocksRequest {
                 owner: owner.clone(),
@@ -47,7 +48,8 @@ pub(super) async fn locks(
             let changed = call!(client, &action, release_locks(request))?.changed;
             let done = if changed {
                 format!(
-                    "the locks of {owner} were released; its tables may be half written, and queries read them again: check them"
+                    "the locks of {owner} were released. Check the tables that it locked: they may be partly \
+                     written, and queries can now read them"
                 )
             } else {
                 format!("{owner} has no locks: nothing was changed")

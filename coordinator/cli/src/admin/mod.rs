@@ -55,7 +55,7 @@ const ABOUT_EXIT_CODES: &str = "\
 Exit codes:
   0  success
   1  the command failed or was refused
-  2  wrong arguments, or the command needs --yes because there is no terminal to ask on
+  2  wrong arguments, or the command needs --yes because there is no terminal for a prompt
   3  no coordinator or no leader can be reached; nothing was changed
   4  timed out; the change may still take effect, and the command is safe to repeat
 
@@ -68,7 +68,7 @@ Exit codes:
     long_about = "\
 Manages a cluster over gRPC, through any of its nodes.
 
-A node forwards to the leader what only the leader can do. Every command is safe to repeat. \
+Nodes forward leader-only requests to the leader. Every command is safe to repeat. \
 Commands that cannot be undone ask for confirmation; without a terminal they need --yes."
 )]
 pub struct AdminArguments {

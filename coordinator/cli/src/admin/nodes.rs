@@ -225,7 +225,7 @@ async fn confirm_leaving(
         ""
     };
     let consequence = format!(
-        "Node {node} ({}, {}, {}) owns {} with {}, which move to other nodes.{leads}",
+        "Node {node} ({}, {}, {}) owns {} with {}. The sessions will move to other nodes.{leads}",
         it.grpc,
         json_name(it.role()),
         json_name(it.state()),
@@ -289,7 +289,7 @@ pub(super) async fn snapshot(
     let response = call!(client, "write a snapshot", trigger_snapshot(request))?;
     let (node, index) = (response.node_id, response.snapshot_index);
     let done = if response.written {
-        format!("node {node} has written a snapshot of log index {index}")
+        format!("node {node} has written a snapshot at log index {index}")
     } else {
         format!("node {node} already has a snapshot at log index {index}")
     };
@@ -394,7 +394,7 @@ impl Printable for ClusterStatusResponse {
             facts.push(("state hash", Cell::text(hash)));
         }
         if !self.from_leader {
-            let seen = format!("as seen by node {}, perhaps out of date", self.node_id);
+            let seen = format!("as seen by node {}, may be out of date", self.node_id);
             facts.push(("seen", Cell::text(seen).toned(Tone::Warn)));
         }
         let row = |node| node_row(node, now);

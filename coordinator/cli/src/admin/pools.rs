@@ -87,7 +87,8 @@ pub(super) async fn pools(
             confirm(
                 sure.yes,
                 &action,
-                "Connected clients that use it continue in the pool `default`; other new statements for it are refused.",
+                "Connected clients that use this pool continue in the pool `default`. Any other new statement that \
+                 names this pool is refused.",
             )?;
             let done = format!("pool {name} was removed");
             call!(client, &action, remove_pool(RemovePoolRequest { name }))?;

@@ -186,10 +186,12 @@ async fn replace(
     let server_group = response.server_group.unwrap_or_default();
     let done = if response.changed {
         format!(
-            "the servers of {name} will be replaced; to follow it: libra admin server-groups show {name} --watch"
+            "the servers of {name} will be replaced; to see the progress: libra admin server-groups show {name} --watch"
         )
     } else if server_group.kind() == ServerGroupKind::Fixed {
-        format!("Libra does not launch the servers of {name}: nothing has changed")
+        format!(
+            "nothing has changed: Libra replaces only servers that it launches, and {name} has fixed servers"
+        )
     } else if server_group
         .servers
         .iter()
@@ -197,7 +199,9 @@ async fn replace(
     {
         format!("the servers of {name} are being replaced already: nothing has changed")
     } else {
-        format!("{name} has no shared or spare server: nothing has changed")
+        format!(
+            "nothing has changed: this command replaces only shared and spare servers, and {name} has none"
+        )
     };
     sink.show(&Change::new(
         done,
@@ -325,7 +329,7 @@ pub(super) fn notes(server: &Server) -> impl Iterator<Item = (&String, Cell)> {
     let own = own.map(|(what, text)| format!("{what} {text}"));
     let pins = server.pinned_by.iter().map(|it| {
         format!(
-            "is pinned by {}, which would lose {}: {}",
+            "is kept running for session {}, which would lose {} if moved: {}",
             it.session_id, it.loses, it.reason
         )
     });

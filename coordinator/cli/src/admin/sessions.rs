@@ -213,7 +213,7 @@ async fn close(
     if !sure.yes {
         let it = get(client, &session).await?.session.unwrap_or_default();
         let consequence = format!(
-            "Session {session} is {}: {} running and {} queued statements are cancelled.",
+            "Session {session} is {}. Closing it cancels {} running and {} queued statements.",
             json_name(it.state()),
             it.running,
             it.queued

@@ -201,8 +201,8 @@ async fn cancel(
     if !has_filter && !arguments.all {
         return Err(AdminError::Arguments {
             what: "no statements are selected".to_owned(),
-            next: "give ids (job-17), or --session, --pool, --user, --state, --older-than, \
-                 --running-longer-than, or --all; --dry-run only shows which statements match"
+            next: "give statement ids (job-17), a filter (--session, --pool, --user, --state, --older-than, \
+                 --running-longer-than), or --all; --dry-run only shows which statements match"
                 .to_owned(),
         });
     }
@@ -428,7 +428,7 @@ fn result_text(result: &StatementResult) -> String {
         format!("on nodes {}", nodes.join(", "))
     };
     let cut = if result.truncated {
-        ", cut at a limit"
+        ", truncated at the row or size limit"
     } else {
         ""
     };

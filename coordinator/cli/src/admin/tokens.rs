@@ -108,7 +108,8 @@ pub(super) async fn tokens(
             confirm(
                 sure.yes,
                 &action,
-                "Requests that use it will be refused. If it is a user's last token with the role admin, hand over their views first.",
+                "Requests with this token will be refused. If it is the user's last admin token, SQL views that the \
+                 user owns can stop working: transfer them first with `libra admin users hand-over`.",
             )?;
             let request = RevokeTokenRequest { id: id.clone() };
             let response = call!(client, &action, revoke_token(request))?;

@@ -222,7 +222,10 @@ fn waits_for(batch: &Batch) -> String {
     match (&batch.waits_for, batch.state) {
         (Some(reason), _) => format!("{id} is starting: {reason}"),
         (None, BatchState::Starting) => format!("{id} is starting"),
-        (None, _) => format!("{id} waits until pool {} may run another batch", batch.pool),
+        (None, _) => format!(
+            "{id} is queued until pool {} has room for another batch",
+            batch.pool
+        ),
     }
 }
 

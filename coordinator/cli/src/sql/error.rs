@@ -19,7 +19,7 @@ pub(super) enum SqlError {
     },
     /// The command has lost contact with a statement that was, or may have been, accepted.
     #[error(
-        "the outcome is unknown: {statement} may still run, or may have succeeded. Check before you repeat it"
+        "the outcome is unknown: {statement} may still be running, or may have succeeded. Check before you repeat it"
     )]
     EndUnknown {
         /// Its id, if that is known.
@@ -30,7 +30,8 @@ pub(super) enum SqlError {
     #[error("{job} has succeeded, so do not repeat it. Only its result is incomplete")]
     OutputOfWrite { job: String, source: Box<Self> },
     #[error(
-        "the output is incomplete: {job} was run again after its first rows were written, and returned different rows"
+        "the output is incomplete: {job} was rerun after its first rows were printed, and the rerun returned \
+         different rows"
     )]
     ResultChanged { job: String },
     #[error("cannot write the result")]

@@ -30,7 +30,7 @@ const HELP: &str = "\
 A statement ends with a semicolon and may take several lines.
   help     shows this text
   exit     quits; Ctrl-D does too
-  \\x       shows rows with one column a line, or as tables again
+  \\x       toggles between tables and expanded output (one column per line)
   Ctrl-C   cancels the running statement, stops a long output, or drops the input
   Tab      completes keywords
   Up       shows earlier input; Ctrl-R searches it

@@ -217,14 +217,15 @@ fn checked(name: &str, value: Option<&str>) -> Result<(&'static str, Option<Stri
     let setting = SETTINGS.iter().find(|setting| setting.name == key.name());
     let Some(setting) = setting else {
         return Err(format!(
-            "cluster-wide settings only. Set {} in application.yml of each node, and restart the node",
+            "cluster-wide settings only; this one is per node. Set {} in application.yml of each node, and \
+             restart the node",
             key.path
         ));
     };
     if setting.name == MODE {
         return Err(
-            "the mode that the cluster was created with; a cluster of one takes it from its \
-             application.yml at the next start, and closes the sessions of the other mode"
+            "the mode that the cluster was created with. To change it on a single-node cluster, edit \
+             application.yml and restart; this closes the sessions of the old mode"
                 .to_owned(),
         );
     }

@@ -207,7 +207,7 @@ fn insert_principal(users: &mut BTreeMap<String, UserName>, principal: &str, use
         || principal.contains('*')
     {
         return Err(
-            "a whole principal without `*`, such as hue/h1@EXAMPLE.COM, mapped to a user name"
+            "a full principal name without `*`, such as hue/h1@EXAMPLE.COM, mapped to a user name"
                 .to_owned(),
         );
     }

@@ -95,11 +95,11 @@ fn remotes(items: &[String]) -> Result<Vec<Remote>, Allowed> {
 
 fn insert_setting(conf: &mut BTreeMap<String, String>, key: &str, value: &str) -> Stored {
     if key.is_empty() || key.contains(|ch: char| ch.is_whitespace() || ch.is_control()) {
-        return Err("keys of Spark, such as spark.sql.shuffle.partitions".to_owned());
+        return Err("Spark configuration keys, such as spark.sql.shuffle.partitions".to_owned());
     }
     if is_job_property(key) {
         return Err(
-            "no value, because Spark sets this key for each job; set a statement's pool in \
+            "none; Spark sets this key for each job, so remove it. Set a statement's pool in \
              the field `pool` of the request"
                 .to_owned(),
         );

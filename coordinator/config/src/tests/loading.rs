@@ -447,7 +447,7 @@ fn an_allocation_file_is_read_from_a_uri_in_its_encoding_with_warnings() {
         panic!("{:?}", loaded.warnings)
     };
     assert!(
-        warning.contains("f.xml has parts that are ignored"),
+        warning.contains("f.xml has parts that both Libra and Spark ignore"),
         "{warning}"
     );
     assert!(warning.contains("<minShareTimeout>"), "{warning}");

@@ -144,7 +144,7 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     (
         "spark.config: {'a b': 1}",
-        &["spark.config.a b", "keys of Spark"],
+        &["spark.config.a b", "Spark configuration keys"],
     ),
     (
         "spark.config: {spark.x: [1]}",
@@ -183,7 +183,7 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     (
         "libra.cluster.election-ms: [600, 300]",
-        &["`[600, 300]`", "the first below the second"],
+        &["`[600, 300]`", "min less than max"],
     ),
     (
         "libra.cluster.heartbeat-ms: 300",
@@ -194,7 +194,7 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     (
         "libra.cluster.lease-ms: 200",
-        &["libra.cluster.lease-ms", "from 300 ms"],
+        &["libra.cluster.lease-ms", "at least 300 ms"],
     ),
     (
         "libra.limits: {code-bytes: 1MiB, body-bytes: 512KiB}",
@@ -219,7 +219,7 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     (
         "libra.security: {authentication: [ldap], ldap: {url: 'ldaps://a', user-base: b}}",
-        &["together with `token`"],
+        &["also needs `token`"],
     ),
     (
         "libra.security: {authentication: [token, ldap], ldap: {url: 'ldaps://a', user-base: b, bind-dn: c}}",
@@ -227,7 +227,7 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     (
         "libra.security: {authentication: [token, ldap], ldap: {url: 'ldaps://a', user-base: b, user-filter: '(uid={user}*)'}}",
-        &["one name"],
+        &["one exact name"],
     ),
     (
         "libra.security: {authentication: [token, ldap], ldap: {url: 'ldaps://a', user-base: b, ca: no.pem}}",
@@ -244,12 +244,12 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     (
         "libra.security: {authentication: [kerberos], kerberos: {keytab: k, names: {hue/h1.a@A.COM: hue}}}",
-        &["together with `token`"],
+        &["also needs `token`"],
     ),
-    ("libra.security.kerberos.realms: [A.COM]", &["but off"]),
+    ("libra.security.kerberos.realms: [A.COM]", &["not enabled"]),
     (
         "libra.security.kerberos.names: {hue/*@A.COM: hue}",
-        &["a whole principal"],
+        &["a full principal"],
     ),
     ("libra.security.kerberos.protection: []", &["auth-conf"]),
     ("libra.security.proxies.hue.hosts: [a]", &["has no users"]),
@@ -265,11 +265,11 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     (
         "libra.security.login.client-id: libra",
-        &["libra.security.jwt.issuer", "a login needs an issuer"],
+        &["libra.security.jwt.issuer", "sign-on needs an issuer"],
     ),
     (
         "libra.security: {authentication: [jwt], jwt: {issuer: a, audience: b}, login.client-id: c}",
-        &["libra.security.login.client-id", "`token` in"],
+        &["libra.security.login.client-id", "add `token` to"],
     ),
     (
         "spark.config.spark.scheduler.allocation.file: no.xml",

@@ -157,14 +157,14 @@ fn run_as_user_gives_each_user_a_server_and_refuses_all_that_would_share_one() {
     let launch = load("", &[], &all).unwrap().config.spark.launch;
     assert!(launch.refusal("spark.hadoop.hadoop.token.files").is_some());
     for (yaml, without, expected) in [
-        ("", user, "only `run-as: user` uses this login"),
-        ("", keytab, "with a principal and its keytab"),
-        ("", LAUNCHER, "with a master"),
-        ("", LOGIN, "without logins"),
+        ("", user, "only used with `run-as: user`"),
+        ("", keytab, "set both the principal and the keytab"),
+        ("", LAUNCHER, "set spark.launch.master"),
+        ("", LOGIN, "without authentication"),
         (
             "spark.launch.config: {spark.kerberos.keytab: k}",
             "",
-            "would replace the identity",
+            "would override each user's own Hadoop identity",
         ),
         (
             "spark.server-groups.default.sharing: per-user",

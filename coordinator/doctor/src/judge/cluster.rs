@@ -66,8 +66,8 @@ fn quorum(facts: &Facts, findings: &mut Findings) {
                 "{working} of {all} voters work: one more failure stops the cluster; missing: node \
                  {missing}"
             ),
-            "restart the missing node; if it is lost, remove it and add another: libra admin nodes \
-             remove, add, promote",
+            "restart the missing node; if it is lost, replace it: libra admin nodes remove ID; \
+             libra admin nodes add ID HOST:PORT; libra admin nodes promote ID",
         );
     } else if working < all {
         add(
@@ -81,17 +81,17 @@ fn quorum(facts: &Facts, findings: &mut Findings) {
             Severity::Note,
             "the cluster has one voter: while that node is down, the cluster is unavailable"
                 .to_owned(),
-            "add two more nodes if the cluster must survive the loss of a node: libra admin nodes \
-             add, promote",
+            "add two more nodes if the cluster must survive the loss of a node. For each: \
+             libra admin nodes add ID HOST:PORT; libra admin nodes promote ID",
         );
     } else if all.is_multiple_of(2) && all > 0 {
         add(
             Severity::Warning,
             format!(
-                "there are {all} voters: an even number tolerates no more failures than {}",
+                "there are {all} voters, an even number: {} voters would tolerate the same number of failures",
                 all - 1
             ),
-            "add a voter, or remove one: libra admin nodes",
+            "add a voter, or remove one: see libra admin nodes --help",
         );
     }
 }
@@ -114,7 +114,7 @@ fn leader(facts: &Facts, findings: &mut Findings) {
             Severity::Note,
             Some(cluster.node_id),
             format!("tokens are {LOCAL_TOKEN_CHECK}"),
-            "nothing: until there is a leader, tokens only give access to health, metrics, status and doctor",
+            "no action needed: until there is a leader, tokens only give access to health, metrics, status and doctor",
         );
     }
     let named: BTreeMap<u64, BTreeSet<u64>> = facts
@@ -134,8 +134,8 @@ fn leader(facts: &Facts, findings: &mut Findings) {
             Check::Leader,
             Severity::Warning,
             None,
-            format!("nodes name different leaders: {}", views.join(", ")),
-            "an election may be in progress: check again. If this does not change, these nodes \
+            format!("nodes disagree about the leader: {}", views.join(", ")),
+            "an election may be in progress: check again. If this does not change, the nodes that disagree \
              cannot reach the leader's gRPC address",
         );
     }
@@ -166,7 +166,7 @@ fn clocks(facts: &Facts, findings: &mut Findings) {
     } else {
         (
             Severity::Warning,
-            "times in logs and answers are not comparable",
+            "timestamps in logs and responses cannot be compared between nodes",
         )
     };
     findings.add(
@@ -246,7 +246,7 @@ fn limits(totals: Totals, findings: &mut Findings) {
         } else {
             (
                 Severity::Warning,
-                "at the limit, new sessions are refused with 429",
+                "once all are in use, new sessions are refused with 429",
             )
         };
         findings.add(
@@ -256,7 +256,7 @@ fn limits(totals: Totals, findings: &mut Findings) {
             format!("{live} of {max} sessions are in use: {what}"),
             format!(
                 "raise the limit: libra admin settings set {setting} {}; or close \
-                 unused sessions: libra admin sessions list, close",
+                 unused sessions: libra admin sessions list, then libra admin sessions close",
                 max.saturating_mul(2)
             ),
         );

@@ -72,7 +72,7 @@ fn judge_hadoop(node: u64, hadoop: &ComponentDiagnosis, findings: &mut Findings)
             cure,
         );
     } else if detail("hasCheckedProxyRule") != "true" {
-        let what = "Hadoop's proxy rule is not checked, because only administrators have logged in";
+        let what = "Hadoop's proxy user rule has not been checked yet, because only administrators have logged in";
         add(
             Severity::Note,
             what.to_owned(),
@@ -84,9 +84,11 @@ fn judge_hadoop(node: u64, hadoop: &ComponentDiagnosis, findings: &mut Findings)
         add(
             Severity::Warning,
             format!(
-                "the drivers of {local} run on its machine, where their code can read the keytab and act as any user"
+                "the drivers of {local} run on this node's machine, where their code can read the keytab and act as \
+                 any user"
             ),
-            "grant CODE only to trusted users. Let servers run in the cluster, or turn rights on",
+            "grant the CODE privilege only to trusted users. Run the servers' drivers in the Spark cluster, or set \
+             `rights` to `on`",
         );
     }
 }

@@ -25,10 +25,10 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Note,
                 None,
                 format!(
-                    "all users share the session `default`, and a session uses one server: its statements cannot use \
-                     the other servers of the server group {name}"
+                    "all users share the session `default`, and a session runs on only one server, so their \
+                     statements cannot use the other servers of the server group {name}"
                 ),
-                format!("nothing, if other clients use these servers; otherwise: {cure}"),
+                format!("no action needed if other clients use these servers; otherwise: {cure}"),
             );
         }
         if level == Sharing::Shared && has_rights {
@@ -37,8 +37,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Problem,
                 None,
                 format!(
-                    "rights are on, but the sharing level is shared in the server group {name}: with a temporary view, \
-                     USE or SET, any user can change the answers that others get in the session `default`"
+                    "rights are on, but the sharing level is shared in the server group {name}: any user can change \
+                     other users' query results in the session `default` with a temporary view, USE or SET"
                 ),
                 format!("give each user a session of their own: {cure}"),
             );

@@ -15,7 +15,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 "lineage is not sent: {}. Pending runs: {}",
                 lineage.problem, lineage.unsent
             ),
-            "start the receiver, and check libra.lineage on all nodes. The runs are then sent",
+            "start the OpenLineage receiver, and check libra.lineage on all nodes. Libra then sends the pending runs",
         );
     }
     if lineage.has_recent_loss {
@@ -24,10 +24,11 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             Severity::Warning,
             None,
             format!(
-                "the lineage of some runs was lost in the last 24 hours. In total, {} were dropped and {} rejected",
+                "the lineage of some runs was lost in the last 24 hours. Of all runs so far, {} were dropped and {} \
+                 rejected by the receiver",
                 lineage.dropped, lineage.rejected
             ),
-            "the leader's log names the rejected runs. Raise libra.history.statements to keep more pending runs",
+            "the leader's log names the rejected runs. To drop fewer unsent runs, raise libra.history.statements",
         );
     }
 }

@@ -26,13 +26,13 @@ fn avoidable_limit(limit: &AvoidableLimit, findings: &mut Findings) {
         (
             severity,
             "everybody".to_owned(),
-            "restrict those pools, which takes effect if authentication is on: libra admin pools set POOL --groups GROUP",
+            "restrict access to those pools (requires authentication): libra admin pools set POOL --groups GROUP",
         )
     } else {
         (
             Severity::Note,
             first_names(&limit.users),
-            "remove these users from those pools; nothing, if they are meant to choose",
+            "remove these users from those pools; no action needed if the users are meant to choose their pool",
         )
     };
     let what = format!(

@@ -7,6 +7,7 @@
 mod cluster;
 mod components;
 mod default_session;
+mod history;
 mod lineage;
 mod members;
 mod nodes;
@@ -33,37 +34,37 @@ pub const LOCAL_TOKEN_CHECK: &str =
 pub enum Check {
     /// Every node answers, is ready, and is a member of the cluster.
     Nodes,
-    /// A majority of voters works, and one of them could fail without stopping the cluster.
+    /// A majority of voters is up, and the cluster would survive the loss of one more.
     Quorum,
-    /// There is one leader, and all nodes name the same.
+    /// There is a leader, and all nodes agree on which node it is.
     Leader,
-    /// All nodes have applied the log nearly as far as the leader.
+    /// No node lags far behind the leader's Raft log.
     Lag,
     /// Nodes hold their leases.
     Leases,
     /// The disks have free space, and the audit log can be written.
     Disk,
-    /// The disks are fast enough when writes are synced.
+    /// The fsync latency of the disks is low enough.
     Fsync,
     /// The clocks agree.
     Clocks,
     /// All nodes run the same version.
     Versions,
-    /// All nodes reach all Spark Connect servers, and these reach their metastore.
+    /// Every node can reach every Spark Connect server, and every server can reach its metastore.
     Spark,
-    /// The servers of all server groups can start, take sessions from each other, and end.
+    /// In every server group, servers can start and stop, and sessions can move between them.
     Servers,
     /// The pool plugin is loaded in Spark.
     Plugin,
     /// The guarantees about tables hold on each Spark server, and no lock is stuck.
     Tables,
-    /// The nodes' configuration files match the cluster's settings, and the settings fit together.
+    /// The nodes' configuration files match the cluster's settings, and the settings do not conflict.
     Settings,
-    /// No limit is nearly reached, and none can be avoided by naming another pool.
+    /// Usage is not close to a limit, and users cannot bypass a limit by choosing another pool.
     Limits,
-    /// Libra has a fresh copy of Ranger's policies, and it is known which users can bypass policies.
+    /// Libra's copy of Ranger's policies is up to date. Also lists the users who can bypass policies.
     Policies,
-    /// Lineage is off, or its receiver takes all runs.
+    /// Lineage is off, or the OpenLineage receiver accepts all runs.
     Lineage,
     /// Kerberos is off, or keytabs, clocks and the KDC are in order.
     Kerberos,
@@ -133,6 +134,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     default_session::judge(facts, &mut findings);
     members::judge(facts, &mut findings);
     policies::judge(facts, &mut findings);
+    history::judge(facts, &mut findings);
     lineage::judge(facts, &mut findings);
     let Findings(mut findings) = findings;
     findings.sort_by_key(|found| (std::cmp::Reverse(found.severity), found.check, found.node));

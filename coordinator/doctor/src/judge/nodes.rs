@@ -70,8 +70,8 @@ fn reachability(node: &NodeFacts, findings: &mut Findings) {
             Severity::Problem,
             id,
             format!("neither this machine nor the other nodes can reach it ({grpc}: {reason})"),
-            "restart it with its own data directory, or read its log; while there is a leader, other nodes run its \
-             sessions",
+            "restart it with its own data directory, or read its log. Other nodes take over its sessions if the \
+             cluster has a leader",
         ),
     }
 }
@@ -86,7 +86,7 @@ fn membership(node: &NodeFacts, findings: &mut Findings) {
             id,
             "it answers, but its lease has expired: the leader does not hear from it, and other \
              nodes run its sessions",
-            "see the disk and lease checks; if they are fine, it cannot reach the leader's gRPC \
+            "see the disk and lease checks; if both pass, the cause is that the node cannot reach the leader's gRPC \
              address",
         ),
         NodeState::Suspect => findings.add(
@@ -114,8 +114,11 @@ fn membership(node: &NodeFacts, findings: &mut Findings) {
             Check::Nodes,
             Severity::Note,
             id,
-            "it has caught up, but has no vote",
-            format!("give it a vote: libra admin nodes promote {}", node.id()),
+            "it has caught up with the leader, but is not a voting member",
+            format!(
+                "make it a voting member: libra admin nodes promote {}",
+                node.id()
+            ),
         );
     }
 }
@@ -153,7 +156,7 @@ fn raft(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings)
             Severity::Problem,
             id,
             format!("its Raft log has stopped: {}", raft.failure),
-            "restart it; if it refuses its own data, its log says how it can rejoin",
+            "restart it; if it rejects its data directory at startup, its log explains how to rejoin the cluster",
         );
     } else if raft.formation != "member" && !raft.formation.is_empty() {
         findings.add(
@@ -162,7 +165,8 @@ fn raft(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings)
             id,
             format!("it is not a member of the cluster: {}", raft.formation),
             "check libra.cluster.name and libra.cluster.peers on that node; a node that was \
-             removed or wiped rejoins with an empty data directory: libra admin nodes add, promote",
+             removed or wiped rejoins with an empty data directory: libra admin nodes add ID HOST:PORT; \
+             libra admin nodes promote ID",
         );
     }
 }
@@ -199,7 +203,7 @@ fn lease(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings
             Check::Leases,
             Severity::Problem,
             Some(node.id()),
-            "it holds no lease, so its sessions do not run",
+            "it holds no lease from the leader, so it cannot run its sessions",
             "it gets a new lease when its disk accepts writes and it can reach the leader: see the \
              disk, fsync and leader checks",
         );
@@ -214,7 +218,8 @@ fn disk(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings)
             Severity::Note,
             Some(node.id()),
             format!(
-                "SQL on {} can read {}, results and tokens included: Spark runs there as the user who runs Libra",
+                "SQL statements on {} can read {}, including results and tokens: Spark runs as the same operating \
+                 system user as Libra",
                 listed(&disk.readers),
                 disk.data_dir
             ),
@@ -263,7 +268,7 @@ fn fsync(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings
     let (slow_us, how_many) = if fsync.samples >= MIN_SYNCS_FOR_P99 {
         (fsync.p99_us, "one in a hundred")
     } else if fsync.samples >= MIN_SYNCS_FOR_P50 {
-        (fsync.p50_us, "every second one")
+        (fsync.p50_us, "half")
     } else {
         return;
     };
@@ -277,8 +282,7 @@ fn fsync(node: &NodeFacts, diagnosis: &DiagnoseResponse, findings: &mut Findings
         severity,
         Some(node.id()),
         format!(
-            "its disk is slow: of the last {} syncs {how_many} took longer than {} ms, the \
-             longest {} ms",
+            "its disk is slow: of the last {} syncs, {how_many} took longer than {} ms; the slowest took {} ms",
             fsync.samples,
             slow_us / 1_000,
             fsync.max_us / 1_000

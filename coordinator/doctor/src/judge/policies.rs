@@ -17,7 +17,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
         (
             "PATH",
             &status.with_path,
-            "if the path contains a table's files",
+            "by reading a path that contains a table's files",
         ),
     ] {
         if !holders.is_empty() {
@@ -27,7 +27,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 if is_public { Severity::Warning } else { Severity::Note },
                 None,
                 format!("users with the right {right} can bypass policies {how}: {}", listed(holders)),
-                format!("revoke {right} from all who must not see hidden rows and values. `libra admin rights list` shows the grants"),
+                format!("revoke {right} from users who must not see hidden rows and values. `libra admin rights list` \
+                shows the grants"),
             );
         }
     }
@@ -37,7 +38,10 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
 }
 
 fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
-    let source = format!("Ranger's service {} at {}", ranger.service, ranger.url);
+    let source = format!(
+        "the policies of Ranger's service {} at {}",
+        ranger.service, ranger.url
+    );
     let error = match ranger.error.as_str() {
         "" => "No poll has reported an error".to_owned(),
         error => format!("The last poll has failed: {error}"),
@@ -49,7 +53,7 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
     match ranger.age_ms {
         None => add(
             Severity::Problem,
-            format!("Libra has no copy of {source}, so it allows nothing on tables. {error}"),
+            format!("Libra has no copy of {source}, so it denies all access to tables. {error}"),
             cure,
         ),
         Some(age_ms) if age_ms > MAX_AGE_MS || !ranger.error.is_empty() => add(
@@ -59,7 +63,7 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
                 Severity::Warning
             },
             format!(
-                "the copy of {source} was last confirmed {} s ago, and is still enforced. {error}",
+                "Libra's copy of {source} was last refreshed {} s ago, and is still enforced. {error}",
                 age_ms / 1_000
             ),
             cure,
@@ -70,7 +74,7 @@ fn judge_ranger(ranger: &RangerStatus, findings: &mut Findings) {
         add(
             Severity::Warning,
             format!(
-                "{source} applies on all nodes, but libra.ranger is different or missing on these: {}",
+                "{source} apply on all nodes, but libra.ranger is different or missing on these nodes: {}",
                 listed(&ranger.differing_nodes)
             ),
             "give all nodes the same libra.ranger, and restart them",

@@ -26,7 +26,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             }
         };
         let make_room = format!(
-            "add workers to Spark's cluster, or make the servers smaller or fewer: libra admin server-groups set {name}"
+            "add workers to Spark's cluster, or reduce the size or number of servers: libra admin server-groups set \
+             {name}"
         );
         if let Some(FailedStarts {
             count: starts,
@@ -41,7 +42,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             add(
                 problem_if(*starts >= MAX_FAILED_STARTS),
                 format!(
-                    "{starts} {} of the server group {name} failed to start. The last one: {reason}",
+                    "{starts} {} of the server group {name} failed to start. Last error: {reason}",
                     if *starts == 1 { "server" } else { "servers" }
                 ),
                 if *lacked_room { &make_room } else { &correct },
@@ -51,21 +52,26 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             let Server { id, waits_for, .. } = server;
             if !waits_for.is_empty() {
                 let what = format!(
-                    "Spark's cluster has no room for {id} of the server group {name}: it waits for {waits_for}"
+                    "Spark's cluster has no room for {id} of the server group {name}: the server waits for {waits_for}"
                 );
                 add(problem_if(group.need > 0), what, &make_room);
             }
             // The check `spark` asks each node about the fixed servers.
             if server.unreachable && group.kind() != ServerGroupKind::Fixed {
-                let what = format!("Libra cannot use {id} of the server group {name}");
+                let what = format!(
+                    "the server {id} of the server group {name} is unreachable or unusable"
+                );
                 add(
                     problem_if(true),
                     what,
-                    "if it is not replaced soon, check that the nodes can reach Spark's drivers",
+                    "if Libra does not replace it soon, check that the nodes can reach Spark's drivers",
                 );
             }
             if server.state() == ServerState::Draining && !server.pinned_by.is_empty() {
-                let what = format!("{id} is draining, but sessions pin it: {}", pins(server));
+                let what = format!(
+                    "{id} is draining, but sessions cannot leave it: {}",
+                    pins(server)
+                );
                 add(Severity::Warning, what, &how_to_unpin(group, id));
             }
         }
@@ -73,8 +79,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             add(
                 Severity::Warning,
                 format!(
-                    "each server of the server group {name} has its own default catalog, so a session loses the tables \
-                     created there when it moves"
+                    "each server of the server group {name} has its own default catalog, so a session that moves to \
+                     another server loses the tables it created"
                 ),
                 "set spark.catalog.metastore, or name a shared catalog in spark.sql.defaultCatalog (deploy/docs/catalog.md)",
             );
@@ -83,9 +89,10 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Note,
                 format!(
                     "the servers of the server group {name} do not report the same catalog, so sessions do not move \
-                     from a busy one to an idle one"
+                     from a busy server to an idle one"
                 ),
-                "start all of them with the same metastore, and with the plug-in of this version (deploy/docs/catalog.md)",
+                "start all of them with the same metastore, and with the plug-in of this Libra release \
+                 (deploy/docs/catalog.md)",
             );
         }
         if group.lacks_shared_folder {
@@ -118,5 +125,7 @@ fn how_to_unpin(group: &ServerGroup, id: &str) -> String {
     } else {
         format!("server-groups replace {}", group.name)
     };
-    format!("wait until these sessions end; or accept the loss: libra admin {force} --force")
+    format!(
+        "wait until these sessions end; or let them lose this state: libra admin {force} --force"
+    )
 }

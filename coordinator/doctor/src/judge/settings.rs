@@ -58,7 +58,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             Severity::Note,
             None,
             format!(
-                "application.yml of node {} differs from the cluster's settings, which apply: {}",
+                "application.yml of node {} differs from the cluster's settings, and the cluster's values take \
+                 precedence: {}",
                 listed(nodes),
                 listed(named)
             ),

@@ -42,7 +42,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Warning,
                 None,
                 format!(
-                    "{name} is not among the servers of node {}",
+                    "{name} is missing from the server list of node {}",
                     listed(without)
                 ),
                 "give all nodes the same spark.remote; otherwise this server's sessions cannot move to those nodes",
@@ -82,7 +82,7 @@ fn catalogs(
         Severity::Warning,
         None,
         format!(
-            "a table that is made on one Spark server is missing on others: {}",
+            "a table created on one Spark server is not visible on the others: {}",
             described.collect::<Vec<_>>().join(", ")
         ),
         "start all of them with the same spark.hadoop.hive.metastore.uris (deploy/docs/catalog.md)",
@@ -101,17 +101,18 @@ fn kept_slots(kept: &[KeptSlot], findings: &mut Findings) {
         let (severity, next) = if longest_ms > KEPT_TOO_LONG_MS {
             (
                 Severity::Problem,
-                "restart this Spark server, and let its task reaper end such tasks in future: see \
+                "restart this Spark server, and enable Spark's task reaper to kill stuck tasks in future: see \
                  deploy/docs/runaways.md",
             )
         } else {
             (
                 Severity::Note,
-                "nothing: the slots become free as soon as Spark has no task of these statements",
+                "no action needed: the slots are freed when Spark's tasks for these statements end",
             )
         };
         let what = format!(
-            "Spark at {server} still computes {}, though already ended, the longest for {} s: their slots stay taken",
+            "Spark at {server} still runs tasks of statements that have ended: {}. Their slots have stayed in use for \
+             up to {} s",
             listed(slots.iter().map(|slot| &slot.job_id)),
             longest_ms / 1_000
         );
@@ -128,7 +129,7 @@ fn task_reaper(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) 
             Severity::Warning,
             None,
             format!(
-                "{name} does not end tasks that ignore a cancellation: they can keep its cores for minutes"
+                "{name} does not end tasks that ignore a cancellation: these tasks can occupy cores for minutes"
             ),
             "start Spark with the spark.task.* settings of deploy/spark/spark-defaults.conf",
         );
@@ -137,8 +138,8 @@ fn task_reaper(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) 
             Check::Spark,
             Severity::Note,
             None,
-            format!("{name} runs in local mode, where nothing can end a task that ignores a cancellation"),
-            "nothing, if this is a trial; for many users, run Spark on a cluster: see deploy/docs/runaways.md",
+            format!("{name} runs in local mode, where Spark cannot kill a task that ignores cancellation"),
+            "no action needed for a trial; for many users, run Spark on a cluster: see deploy/docs/runaways.md",
         );
     }
 }
@@ -182,7 +183,7 @@ fn reachability(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings)
                 "node {} cannot reach {name}, but other nodes can",
                 listed(unreachable_from)
             ),
-            format!("{next}. Until then these nodes get no sessions of this server"),
+            format!("{next}. Until then these nodes are not assigned this server's sessions"),
         );
     }
 }
@@ -196,10 +197,10 @@ fn versions(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             Severity::Note,
             None,
             format!(
-                "sessions on {name} were opened in Spark {}",
+                "sessions on {name} were opened with different Spark versions: {}",
                 listed(versions)
             ),
-            "nothing, if Spark was updated: older sessions use the new version when they are \
+            "no action needed if Spark was updated: older sessions use the new version when they are \
              reopened",
         );
     }
@@ -222,8 +223,8 @@ fn memory(servers: &BTreeMap<&str, ServerByNode<'_>>, facts: &Facts, findings: &
             Severity::Note,
             None,
             format!(
-                "{name} does not remember operation ids: if the outcome of a statement is unknown, \
-                 Libra does not send it again (at most once)"
+                "{name} does not remember operation ids, so Libra cannot safely retry a statement whose outcome is \
+                 unknown: each statement runs at most once"
             ),
             "use Spark 4.1 or newer, and keep \
              spark.connect.session.inactiveOperations.cacheExpiration at 5m or more",
@@ -241,8 +242,8 @@ fn safeguards(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             format!(
                 "{name} caches file listings: a session that has read a table does not see what others write to it"
             ),
-            "start Spark with spark.sql.filesourceTableRelationCacheSize=0, or with the plug-in of \
-             this version (coordinator/spark-plugin)",
+            "start Spark with spark.sql.filesourceTableRelationCacheSize=0, or with the plug-in of this Libra release \
+             (coordinator/spark-plugin)",
         );
     }
     if by_node.values().any(|it| it.loses_concurrent_writes) {
@@ -253,7 +254,7 @@ fn safeguards(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             format!(
                 "two INSERTs into one table of {name} at the same time can lose rows, though both succeed"
             ),
-            "start Spark with the plug-in of this version (coordinator/spark-plugin)",
+            "start Spark with the plug-in of this Libra release (coordinator/spark-plugin)",
         );
     }
 }
@@ -265,8 +266,10 @@ fn token(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             Check::Spark,
             Severity::Note,
             None,
-            format!("rights are on, but {name} asks for no token: anyone who can reach its port can act as any user"),
-            "nothing, if a firewall lets only Libra reach the port; otherwise set SPARK_CONNECT_AUTHENTICATE_TOKEN \
+            format!("Libra enforces rights, but {name} asks for no token: anyone who can reach its port can act as any \
+                user"),
+            "no action needed if a firewall lets only Libra reach the port; otherwise set \
+             SPARK_CONNECT_AUTHENTICATE_TOKEN \
              (deploy/docs/rights.md)",
         );
     }
@@ -282,7 +285,7 @@ fn read_limits(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) 
             Severity::Warning,
             None,
             format!(
-                "maxReadBytes of pool {} has no effect in {name}: nothing counts the bytes there",
+                "maxReadBytes of pool {} has no effect in {name}: that server does not count the bytes read",
                 listed(pools)
             ),
             "start Spark with coordinator/spark-plugin (see its README)",
@@ -298,10 +301,10 @@ fn plugin(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             Severity::Note,
             None,
             format!(
-                "the pool plugin is not loaded in {name}: Libra shares the slots between pools, \
-                 but Spark treats the tasks of all pools alike"
+                "the pool plugin is not loaded in {name}: pools decide which statement starts next, but not how Spark \
+                 shares its cores between running statements"
             ),
-            "nothing, if that is enough; otherwise start Spark with coordinator/spark-plugin (see its \
+            "to apply pools to cores too, start Spark with coordinator/spark-plugin (see its \
              README)",
         );
     } else if !states.contains(&PluginState::Loaded) && !states.is_empty() {
@@ -310,7 +313,7 @@ fn plugin(name: &str, by_node: &ServerByNode<'_>, findings: &mut Findings) {
             Severity::Note,
             None,
             format!("it is not known yet whether the pool plugin is loaded in {name}"),
-            "this is known once a session has been opened there",
+            "open a session on that server, then check again",
         );
     }
 }

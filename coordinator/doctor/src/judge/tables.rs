@@ -18,7 +18,7 @@ fn shortcut_blockers(facts: &Facts, findings: &mut Findings) {
     let (running, lost): (Vec<_>, Vec<_>) = blockers.partition(|it| it.lost_with.is_empty());
     if !running.is_empty() {
         let what = format!(
-            "{} may be writing, so queries get no exact shortcuts",
+            "{} may be writing to tables, so only pools that allow stale results can use the result cache (shortcuts)",
             listed(running.iter().map(|it| &it.writer))
         );
         findings.add(
@@ -32,10 +32,11 @@ fn shortcut_blockers(facts: &Facts, findings: &mut Findings) {
     for blocker in lost {
         let (writer, owner) = (&blocker.writer, &blocker.lost_with);
         let what = format!(
-            "{writer} was lost and may still be writing, so queries get no exact shortcuts"
+            "{writer} is out of contact and may still be writing to tables, so only pools that allow stale \
+             results can use the result cache (shortcuts)"
         );
         let cure = format!(
-            "make sure that its process has ended, and run: libra admin locks release {owner}"
+            "make sure that the process of {owner} has ended, and run: libra admin locks release {owner}"
         );
         findings.add(Check::Tables, Severity::Warning, None, what, cure);
     }
@@ -48,11 +49,11 @@ fn abandoned_checkpoints(facts: &Facts, findings: &mut Findings) {
     }
     for (owner, names) in by_owner {
         let what = format!(
-            "{owner} has stopped answering, and still locks {}: no streaming query can start there",
+            "{owner} has stopped answering, and still locks {}: no streaming query can start with a locked checkpoint",
             listed(names)
         );
         let cure = format!(
-            "make sure that its process has ended, and run: libra admin locks release {owner}"
+            "make sure that the process of {owner} has ended, and run: libra admin locks release {owner}"
         );
         findings.add(Check::Tables, Severity::Warning, None, what, cure);
     }
@@ -100,7 +101,7 @@ fn stuck_locks(facts: &Facts, findings: &mut Findings) {
         // Only a fixed server can come back under its name.
         let first_step = match location {
             _ if owner.starts_with("sc://") => {
-                "start that Spark server again. Or make sure that its process has ended".to_owned()
+                "restart that Spark server (or make sure that its process has ended)".to_owned()
             }
             "" => "make sure that its process has ended".to_owned(),
             _ => format!("make sure that its process has ended ({location})"),
@@ -110,8 +111,8 @@ fn stuck_locks(facts: &Facts, findings: &mut Findings) {
             Severity::Problem,
             None,
             format!(
-                "{owner} has stopped answering during a commit{of_jobs}, and still locks {}: writes wait, and queries of \
-                 plain files there fail",
+                "{owner} has stopped answering during a commit{of_jobs}, and still locks {}: writes to these tables \
+                 wait, and queries fail, except on Delta Lake and Iceberg tables",
                 listed(names)
             ),
             format!(

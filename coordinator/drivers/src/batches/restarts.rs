@@ -51,7 +51,7 @@ pub(super) async fn prove_deaths(launches: &Launches) {
                 tracing::info!(
                     batch = name,
                     proof,
-                    "the program of a batch is confirmed to have ended"
+                    "confirmed that the batch's program has ended"
                 );
                 service.end_lost_batch(&batch, &proof, true).await;
             }

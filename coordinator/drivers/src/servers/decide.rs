@@ -99,7 +99,7 @@ pub(super) struct Exit {
     pub(super) reason: String,
 }
 
-const LOST_SUBMISSION: &str = "its launcher has failed before it recorded the id of the driver";
+const LOST_SUBMISSION: &str = "the node that launched it went down before recording the driver id";
 
 /// The next step for a server.
 #[derive(Debug, PartialEq, Eq)]
@@ -198,7 +198,7 @@ fn launching(
 
 fn start_launch(observed: &Observed, failures: u32) -> Act {
     if !observed.has_master {
-        let reason = "spark.launch.master is not set on the node that launches it";
+        let reason = "spark.launch.master is not set on the node that launches the server";
         return Act::Fail(reason.to_owned());
     }
     Act::Launch(failures)
@@ -420,7 +420,7 @@ mod tests {
     #[test]
     #[rustfmt::skip]
     fn a_server_is_launched_until_a_driver_reports() {
-        const NO_MASTER: &str = "spark.launch.master is not set on the node that launches it";
+        const NO_MASTER: &str = "spark.launch.master is not set on the node that launches the server";
         let rows = [
             ("the controller launches it", "new", launch(0)),
             ("other nodes do not", "new other-controller", None),

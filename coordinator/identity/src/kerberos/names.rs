@@ -31,7 +31,7 @@ pub fn user_of(principal: &str, security: &Security) -> Result<UserName, String>
     // disabled one could come back.
     if name.contains(char::is_uppercase) && !security.has_directory() {
         return Err(refusal(
-            "has capitals, which Libra accepts only with an LDAP directory",
+            "contains uppercase letters, which Libra accepts only with an LDAP directory",
         ));
     }
     let user = name.to_ascii_lowercase().parse();
@@ -64,7 +64,7 @@ mod tests {
             (r"alice\@B.COM@A.COM", "no realm"),
             (r"alice@B.COM\@A.COM", "no realm"),
             ("alice/admin@A.COM", "instance"),
-            ("Alice@A.COM", "capitals"),
+            ("Alice@A.COM", "uppercase"),
             ("host$@A.COM", "not allowed"),
             ("@A.COM", "not allowed"),
         ] {

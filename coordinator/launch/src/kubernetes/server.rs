@@ -68,7 +68,7 @@ impl Kubernetes {
             Err(reason) => {
                 tracing::warn!(
                     reason,
-                    "cannot create the pod directly, so spark-submit launches a server"
+                    "cannot create the pod directly, so the server is launched with spark-submit"
                 );
                 return self.fallback.start(driver).await;
             }
@@ -162,7 +162,7 @@ impl Kubernetes {
             Err(SubmitError::NotYet(reason)) => {
                 tracing::warn!(
                     reason,
-                    "no network policy protects the executors of a server"
+                    "cannot create the network policy, so the server's executors are not protected by it"
                 );
                 Ok(())
             }

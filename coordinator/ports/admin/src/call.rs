@@ -127,7 +127,7 @@ impl Call {
             Some((header, name)) => {
                 let (name, allowed) = (
                     name.to_str().unwrap_or_default(),
-                    "no value: operators act under their own name",
+                    "a call without this header; admin calls cannot act as another user",
                 );
                 access
                     .acting_for(Err(ServiceError::invalid(header, name, allowed)))

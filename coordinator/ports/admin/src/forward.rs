@@ -45,7 +45,7 @@ impl AdminService {
         };
         if !call.may_forward() {
             return Err(unreachable(format!(
-                "this call is for node {node}, not for this node"
+                "this call is for node {node}, but reached another node that cannot forward it"
             )));
         }
         let channel = self.peers.calls_channel(node).map_err(|_| {

@@ -410,7 +410,7 @@ impl Connect {
             }
             if !may_copy && copied_to(&message).is_some() {
                 return Err(Status::invalid_argument(
-                    "a copy to a file system must be sent in a separate call",
+                    "an artifact for copyFromLocalToFs must be sent in a separate call",
                 ));
             }
             let parts = with_prefix(call.with_spark_user(&message, None)?)?;

@@ -91,8 +91,7 @@ impl Connect {
                 Ok(WatchedBody::response(response, analysis, early_end, None))
             }
             Kind::ResourceProfile if self.services.core.config().limits_exclusive_servers() => {
-                let allowed =
-                    "none, because spark.launch.limits applies to all executors of a session";
+                let allowed = "a DataFrame without a resource profile; a profile could bypass spark.launch.limits";
                 Err(ServiceError::invalid("resource profile", "of a DataFrame", allowed).into())
             }
             Kind::Work | Kind::ResourceProfile => {
@@ -588,8 +587,8 @@ async fn end_without_request(upstream: &Upstream, record: &StatementRecord) -> S
         )
     } else {
         ErrorClass::ServerLost.error(
-            "the Spark server was lost, and nothing was written. The operation is not retried, because its client lost \
-             the connection to the coordinator that held the request",
+            "the Spark server was lost, and nothing was written. Run the operation again. Libra cannot retry it, \
+             because the client had disconnected from the coordinator that held the request",
         )
     };
     let (attempt, failure) = ((JobId(record.job), ""), Some((Written::No, error)));
@@ -670,7 +669,7 @@ impl Listener for Analysis {
                 .begin_operation(&caller, operation)
                 .await
             {
-                tracing::debug!(%error, "a failed query is missing in the history");
+                tracing::debug!(%error, "cannot record a failed query in the history");
             }
         });
         None

@@ -133,7 +133,7 @@ fn unzipped(message: &[u8], memory: Held) -> Result<Bytes, Failure> {
             Status::invalid_argument(format!("the request is no gzip: {error}"))
         })?;
         if bytes.len() > MAX_DECOMPRESSED_BYTES {
-            return Err(too_long("more, once decompressed", MAX_DECOMPRESSED_BYTES).into());
+            return Err(too_long("more after decompression", MAX_DECOMPRESSED_BYTES).into());
         }
         if read == 0 {
             return Ok(memory.until_dropped(bytes.into()));
@@ -144,7 +144,7 @@ fn unzipped(message: &[u8], memory: Held) -> Result<Bytes, Failure> {
 
 fn too_long(found: &str, max: usize) -> Status {
     Status::out_of_range(format!(
-        "a message of the request may have {max} bytes, this one has {found}"
+        "a gRPC message is too large: the limit is {max} bytes, but it has {found}"
     ))
 }
 

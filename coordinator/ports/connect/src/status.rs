@@ -64,7 +64,7 @@ pub(super) fn ended(record: &StatementRecord) -> Status {
     let status = match &record.error {
         // If the client heard "cancelled", its user would run a successful write again.
         None if record.state() == StatementState::Succeeded => of_spark(&ErrorClass::ResultLost.error(
-            "the operation has succeeded, but its responses are on a Spark server that the session has left",
+            "the operation has succeeded, but its responses are lost because the session moved to another Spark server",
         )),
         // Libra's errors can quote Spark. Clients search the whole message for these classes, and hide the real error.
         Some(error) if record.state() != StatementState::Cancelled => of_spark(&StatementError {

@@ -163,7 +163,7 @@ impl Call {
             .close_session(&self.caller_now(), &session)
             .await
         {
-            tracing::debug!(session_id = %session, %error, "the session of a client that left is not closed");
+            tracing::debug!(session_id = %session, %error, "cannot close the session of a disconnected client");
         }
     }
 

@@ -87,7 +87,7 @@ fn values(field: &Field, column: &ArrayRef) -> Result<Vec<Value>, ArrowError> {
     }
     let Some((arrow, form)) = target(column.data_type()) else {
         let why =
-            "only single values can be passed. Pass text, and convert it in SQL with from_json";
+            "only scalar values are supported. Pass text, and convert it in SQL with from_json";
         return Err(refused(&why));
     };
     let options = CastOptions {

@@ -82,9 +82,7 @@ impl Prepared {
     /// Reads a handle.
     pub(super) fn read(handle: &Bytes) -> Result<Self, Status> {
         let prepared = Self::decode(handle.clone());
-        prepared.map_err(|_| {
-            Status::invalid_argument("the handle is not a prepared statement of Libra")
-        })
+        prepared.map_err(|_| Status::invalid_argument("the prepared statement handle is not valid"))
     }
 
     /// The same statement with bound parameters: one row for each execution.
@@ -127,8 +125,9 @@ impl Prepared {
         let queries = self.queries();
         let [query] = queries.try_into().map_err(|queries: Vec<_>| {
             let rows = queries.len();
-            let message =
-                format!("a query takes one row of parameters, not {rows}: run it once for each");
+            let message = format!(
+                "a query takes one row of parameters, not {rows}: run the query once per row"
+            );
             Status::invalid_argument(message)
         })?;
         Ok(query)

@@ -319,7 +319,7 @@ impl FlightService for Call {
         _: Request<Criteria>,
     ) -> Result<Response<Self::ListFlightsStream>, Status> {
         Err(Status::unimplemented(
-            "there is no list of flights: send a query",
+            "ListFlights is not supported: send a query",
         ))
     }
 

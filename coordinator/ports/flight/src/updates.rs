@@ -48,7 +48,7 @@ fn after_others(failure: Failure, done: usize, count: usize) -> Failure {
     let with_row = |message: &str| {
         let row = done + 1;
         format!(
-            "{message} (row {row} of {count} of the parameters; {done} before it took effect, none after it)"
+            "{message} (parameter row {row} of {count}; earlier rows applied: {done}; later rows were not run)"
         )
     };
     match failure {

@@ -113,8 +113,9 @@ impl Access {
             } else {
                 "the credential has expired"
             };
-            let message =
-                format!("{what}: it can only read and cancel the statements that it began");
+            let message = format!(
+                "{what}. You can use it only to read or cancel statements that you already started with it"
+            );
             return Err(ServiceError::new(ErrorCode::Unauthenticated, message));
         }
         self.caller_for_statement()

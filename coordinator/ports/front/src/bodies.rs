@@ -45,7 +45,7 @@ pub async fn read_body(
     let memory = holder.hold(Limit::RequestBytes, 0)?;
     let (mut parts, mut bytes) = (body.into_data_stream(), BytesMut::new());
     while let Some(part) = parts.next().await {
-        let incomplete = "the body ended before its length was reached";
+        let incomplete = "the request body is incomplete";
         let part = part.map_err(|_| ServiceError::new(ErrorCode::InvalidRequest, incomplete))?;
         if bytes.len() + part.len() > limit {
             let message = format!("the body has more than {limit} bytes (libra.limits.body-bytes)");

@@ -22,7 +22,7 @@ const SCOPES: [&str; 8] = [
 const WRAPPERS: [&str; 3] = ["spark.hadoop.", "spark.__livy__.", "spark."];
 const WRAPPED: [&str; 3] = ["hive.server2.", "kyuubi.", "livy."];
 const UNKNOWN: &str =
-    "no value, because Libra does not know this key, and cannot tell that ignoring it is safe";
+    "none; Libra does not know this key and cannot safely ignore it, so remove it";
 /// The ends of the keys with which a Spark application gets another user of Hadoop.
 const LOGIN_KEYS: [&str; 6] = [
     ".kerberos.keytab",
@@ -137,7 +137,7 @@ pub fn meaning_at_open(key: &str, value: &str) -> Result<Meaning, ServiceError> 
         && !plain.starts_with("spark.sql.")
         && LOGIN_KEYS.iter().any(|it| plain.ends_with(it))
     {
-        let allowed = "no value, because the session would not run as this user of Hadoop";
+        let allowed = "none; a session may not change its Hadoop user, so remove this key";
         return Err(ServiceError::invalid(plain, value, allowed));
     }
     meaning(key, value)
@@ -151,7 +151,7 @@ pub fn check_same_user(key: &str, value: &str, user: &str) -> Result<(), Service
     if value.trim().eq_ignore_ascii_case(user) {
         return Ok(());
     }
-    let allowed = format!("`{user}`, because the user is chosen when the session opens");
+    let allowed = format!("only `{user}`; the user cannot change after the session opens");
     Err(ServiceError::invalid(plain_key(key), value, allowed))
 }
 

@@ -235,8 +235,9 @@ impl ForeignUsers {
             return Ok(());
         };
         let message = format!(
-            "Libra does not take the user from `{place}`, so this would run as `{}`: name the user with ?doAs= or \
-             X-Libra-User",
+            "request refused: Libra ignores the user name in `{place}`, so the request would run as `{}`. To run as \
+             another user, use ?doAs= \
+             or X-Libra-User",
             caller.user()
         );
         Err(ServiceError::new(ErrorCode::Forbidden, message))

@@ -80,7 +80,7 @@ impl Front {
     /// Also registers the metric `libra_limits_met_total`.
     pub fn new(core: Arc<Core>, auth: Arc<AuthService>, metrics: &Registry) -> Self {
         let limits_met = limits_met(metrics).inspect_err(|error| {
-            tracing::error!(%error, "the metric of limits could not be registered");
+            tracing::error!(%error, "cannot register the metric libra_limits_met_total");
         });
         Self {
             core,

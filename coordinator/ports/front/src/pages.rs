@@ -47,7 +47,7 @@ pub(super) fn check<B>(request: &http::Request<B>, config: &Config) -> Result<()
     if origin.is_empty() || is_own {
         return Ok(());
     }
-    let allowed = "none, the origin of this server, or one in libra.http.cors-origins";
+    let allowed = "this server's origin, an origin in libra.http.cors-origins, or no Origin header";
     Err(refused("Origin", origin, allowed))
 }
 

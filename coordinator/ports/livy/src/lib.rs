@@ -138,6 +138,7 @@ async fn version() -> Json<Value> {
 }
 
 async fn unknown() -> Refusal {
-    let message = "Libra does not have this part of Livy's API. It runs SQL sessions, and batches for everything else";
+    let message = "Libra does not support this part of Livy's API. Use a session for SQL, and a batch for everything \
+        else";
     ServiceError::new(ErrorCode::NotFound, message).into()
 }

@@ -170,8 +170,9 @@ impl OtherFields {
             return Ok(());
         };
         let name: String = name.chars().take(120).collect();
-        let message =
-            format!("the body has the field `{name}`, which Livy's API does not have here");
+        let message = format!(
+            "the body has the field `{name}`, but Livy's API does not define it for this request"
+        );
         Err(invalid_request(message))
     }
 }

@@ -153,7 +153,7 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
     let kind = body.kind.as_deref().unwrap_or("sql");
     if !["sql", "shared"].contains(&kind) {
         let message = format!(
-            "sessions run SQL only, but the kind is `{kind}`: use the kind `sql`, or a batch for a program"
+            "sessions run SQL only, but the kind is `{kind}`: use the kind `sql`, or submit the program as a batch"
         );
         return Err(invalid_request(message));
     }
@@ -181,7 +181,7 @@ fn check(body: &NewSession) -> Result<(), ServiceError> {
     match given.next() {
         Some((field, _)) => {
             let message = format!(
-                "a SQL session has no `{field}`: run the statement ADD JAR, or use a batch"
+                "a SQL session does not support `{field}`: run the statement ADD JAR, or use a batch"
             );
             Err(invalid_request(message))
         }

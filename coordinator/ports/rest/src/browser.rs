@@ -107,14 +107,14 @@ pub(crate) fn check_page_user(
     if opened_by.as_bytes() == user.as_bytes() {
         return Ok(());
     }
-    let detail = format!("`{user}` has logged in since this page was opened: load it again");
+    let detail = format!("`{user}` has logged in since this page was opened: reload the page");
     let problem = Problem::new(ErrorCode::UserChanged, detail);
     Err(problem.with_header(PAGE_USER, HeaderValue::from_static("changed")))
 }
 
 fn foreign(header: &str, value: &str, allowed: &str) -> Problem {
     let detail = format!(
-        "the header `{header}` does not show that this is a same-origin request; programs need the header \
+        "Libra cannot verify from the header `{header}` that this is a same-origin request; API clients must send \
          `Authorization: Bearer <token>`"
     );
     let error = FieldError::new(header, value, allowed);

@@ -61,7 +61,7 @@ impl From<ServiceError> for End {
 
 fn too_large(limit: usize) -> End {
     let message = format!(
-        "the request has more than {limit} bytes (after the login: libra.limits.body-bytes)"
+        "the request has more than {limit} bytes (after login, the limit is libra.limits.body-bytes)"
     );
     ServiceError::new(ErrorCode::BodyTooLarge, message).into()
 }

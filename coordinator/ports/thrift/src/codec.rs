@@ -183,7 +183,7 @@ fn read_value<'a>(
     *values += 1;
     if *values > MAX_VALUES || depth > MAX_DEPTH {
         return Err(ParseError::Invalid(
-            "it has more than 4096 values or 16 levels",
+            "it has more than 4096 values or 16 levels of nesting",
         ));
     }
     Ok(match code {

@@ -152,7 +152,7 @@ fn wanted_page(call: &Call<'_>, sequence: i32, last: Cursor) -> Result<Cursor, S
             0 => return Ok(last),
             ..0 => {
                 return Err(invalid_request(
-                    "it is older than the last FetchResults of this operation",
+                    "its sequence id is lower than that of this operation's last FetchResults call",
                 ));
             }
             1.. => {}

@@ -48,7 +48,7 @@ async fn read_and_answer(thrift: &Thrift, request: Request) -> Result<Vec<u8>, S
     if headers.contains_key(header::ORIGIN) {
         return Err(ServiceError::new(
             ErrorCode::Forbidden,
-            "web pages may not use the Thrift port",
+            "the Thrift port refuses browser requests (this request has an `Origin` header)",
         ));
     }
     let sender = Sender {

@@ -143,7 +143,7 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
                 .is_some_and(|it| it.error_class == "PARSE_SYNTAX_ERROR") =>
         {
             // Only the plug-in's parser knows this statement.
-            let message = "metadata calls need the plug-in of Libra in Spark";
+            let message = "metadata calls need Libra's plug-in on the Spark server";
             Err(ServiceError::new(ErrorCode::NotImplemented, message).into())
         }
         Err(failure) => Err(failure),

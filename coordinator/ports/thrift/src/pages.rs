@@ -219,8 +219,8 @@ fn batches_of(job: JobId, result: OneTimeResult) -> Batches {
 
 fn not_stored(job: JobId) -> ServiceError {
     let message = format!(
-        "the result of {job} is larger than libra.results.max-rows or max-bytes, so it can be read only once, without a \
-         long pause, and through one coordinator: run the query again"
+        "the result of {job} is larger than libra.results.max-rows or max-bytes, so it is not stored and can be read \
+         only once. Run the query again, and fetch all rows from one coordinator without long pauses"
     );
     ServiceError::new(ErrorCode::ResultNotKept, message)
 }

@@ -137,7 +137,7 @@ impl Layer {
             .await
             .map_err(ServiceError::internal)?
             .map_err(|error| {
-                let message = format!("the protection of a frame is not valid: {}", error.detail);
+                let message = format!("cannot verify or decrypt a SASL frame: {}", error.detail);
                 ServiceError::new(ErrorCode::Unauthenticated, message)
             })
     }

@@ -364,7 +364,7 @@ pub(crate) fn close_abandoned(services: &Services, sender: &Sender) {
                     Err(error) if error.code == ErrorCode::NoLeader => {}
                     Ok(true) => return,
                     Err(error) => {
-                        return tracing::debug!(%error, "the session of a client that left is not closed");
+                        return tracing::debug!(%error, "cannot close the session of a disconnected client");
                     }
                 }
             }

@@ -155,7 +155,8 @@ pub(crate) fn apply(
                 .is_some_and(|it| it.1 == value)
         };
         if meaning(key, value)? == Meaning::Spark && !is_current() {
-            let allowed = "no value, because Libra cannot change a setting of Spark for one statement; use SET";
+            let allowed =
+                "none; Libra cannot change a Spark setting for one statement, so use SET instead";
             return Err(ServiceError::invalid(
                 format!("confOverlay.{key}"),
                 value,

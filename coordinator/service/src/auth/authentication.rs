@@ -155,7 +155,7 @@ impl AuthService {
         let Some((name, password)) = login.as_ref().filter(|_| !is_token && !is_bootstrap) else {
             // This node may only be behind. The client should try another one.
             if self.core.leader().is_none() {
-                let message = "this node knows no leader, and cannot verify the token with its own copy of the registry";
+                let message = "this node knows no leader, and its own copy of the registry cannot verify the token";
                 return Err(ServiceError::new(ErrorCode::NoLeader, message));
             }
             return Err(refused("the token is not valid"));
@@ -181,7 +181,9 @@ impl AuthService {
         claims.groups = groups.unwrap_or_default();
         let identity = self.external_identity(GroupSource::Ldap, claims, &credential, 0);
         let mut identity = identity.ok_or_else(|| {
-            refused("this user name is reserved: map the principal to another in libra.security.kerberos.names")
+            refused(
+                "this user name is reserved: rename the principal in libra.security.kerberos.names",
+            )
         })?;
         identity.external.take_if(|_| !is_in_directory);
         Ok(identity)

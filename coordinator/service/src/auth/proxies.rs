@@ -221,12 +221,12 @@ impl AuthService {
         match proxy {
             None if sender.role != Role::Admin => {
                 return Err(refusal(
-                    "only an admin or an account in libra.security.proxies can name another user",
+                    "only an admin or an account in libra.security.proxies can act as another user",
                 ));
             }
             Some(proxy) if !self.is_host_of(proxy, client).await => {
                 return Err(refusal(&format!(
-                    "its `hosts` in libra.security.proxies do not have {client}"
+                    "the proxy's `hosts` in libra.security.proxies do not include {client}"
                 )));
             }
             _ => {}
@@ -258,7 +258,7 @@ impl AuthService {
         if let Some(proxy) = proxy {
             if !proxy.includes(user, &groups) {
                 return Err(refusal(
-                    "its `users` and `groups` in libra.security.proxies do not have this user",
+                    "the proxy's `users` and `groups` in libra.security.proxies do not include this user",
                 ));
             }
             if role == Role::Admin
@@ -459,7 +459,8 @@ fn is_other_user(sender: &Identity, name: &str) -> bool {
 fn name_refusal(sender: &Identity, field: &str) -> ServiceError {
     let account = &sender.user;
     forbidden(format!(
-        "{field} names another user, but this would run as `{account}`; allowed: `{account}` or `{PLACEHOLDER_NAME}`. To act \
+        "{field} names another user, but the request would run as `{account}`; \
+         allowed: `{account}` or `{PLACEHOLDER_NAME}`. To act \
          for a user, use doAs, X-Libra-User, hive.server2.proxy.user or Livy's proxyUser"
     ))
 }

@@ -185,7 +185,7 @@ impl RightsService {
             return Err(ServiceError::invalid(
                 "rights",
                 "",
-                "at least one right and one name",
+                "at least one right, and at least one user or group",
             ));
         };
         let object = self.catalog_object(&first.grant).await;
@@ -196,8 +196,8 @@ impl RightsService {
             .all(|it| self.may_manage(caller, &it.grant, &owners))
         {
             return Err(forbidden(format!(
-                "`{}` is not an admin, and cannot use the right OWN on this object. If no shared Spark server can \
-                 report a table's owner, the owner must use the SQL statements GRANT and REVOKE",
+                "`{}` is not an admin, and may not manage rights on this object. If you own the table, use GRANT or \
+                 REVOKE in SQL: this request can verify ownership only through a shared Spark server",
                 caller.user()
             )));
         }
@@ -345,8 +345,8 @@ impl RightsService {
                 if self.checks_rights(caller) && caller.may_administer().is_err() =>
             {
                 Err(forbidden(format!(
-                    "[LIBRA_PERMISSION_DENIED] `{}` may not set `{key}`, which {reason}. While rights are checked, only \
-                     an administrator may do that",
+                    "[LIBRA_PERMISSION_DENIED] `{}` may not set `{key}`, which {reason}. With access control on, \
+                     only an administrator may set it",
                     caller.user()
                 )))
             }
@@ -403,7 +403,8 @@ impl RightsService {
         change: GrantChange,
     ) -> Result<bool, ServiceError> {
         if grants.iter().any(is_too_long) {
-            let allowed = format!("at most {MAX_GRANT_BYTES} bytes, with the right and the user");
+            let allowed =
+                format!("at most {MAX_GRANT_BYTES} bytes for the object, right and user together");
             return Err(ServiceError::invalid("object", "", allowed));
         }
         let change = ChangeGrants {
@@ -456,8 +457,8 @@ impl RightsService {
         let user = caller.user();
         if access.is_reader {
             let message = format!(
-                "this token of `{user}` only reads tables, and a batch can do more: an administrator can create a token \
-                 without the role `{READER}`"
+                "this token of `{user}` is read-only, so it cannot run batches. An administrator can create a \
+                 token without the role `{READER}`"
             );
             return Err(forbidden(message));
         }
@@ -493,14 +494,14 @@ impl RightsService {
             .and_then(access_to_coordinators)
         {
             return Err(forbidden(format!(
-                "`{user}` lacks the right CODE. Here a batch always needs it, because its program {reason}. An \
+                "`{user}` lacks the right CODE. On this cluster every batch needs it, because its program {reason}. An \
                  administrator can grant it: libra admin rights grant CODE --to {user}"
             )));
         }
         match mode {
             RightsMode::On => Err(forbidden(format!(
-                "`{user}` lacks the right CODE, which a batch needs, because its program can read all that Spark can \
-                 read. An administrator can grant it: libra admin rights grant CODE --to {user}"
+                "`{user}` lacks the right CODE. A batch needs it, because its program can read everything that Spark \
+                 can read. An administrator can grant it: libra admin rights grant CODE --to {user}"
             ))),
             RightsMode::Report | RightsMode::Off | RightsMode::Unspecified => Ok(()),
         }
@@ -629,5 +630,5 @@ fn access_to_coordinators(launch: &Launch) -> Option<&'static str> {
         return Some("runs on the machine of a coordinator");
     }
     (launch.manager() == Some(Manager::Kubernetes))
-        .then_some("can create pods and read those of others")
+        .then_some("can create pods and read other users' pods")
 }

@@ -111,7 +111,7 @@ impl AuthService {
         let is_of_issuer = response.iss.as_ref().is_none_or(|iss| iss == issuer);
         if response.state != derived(attempt, "state") || !is_of_issuer {
             return Err(refused(
-                "the answer of the provider belongs to another login",
+                "the identity provider's response belongs to another login",
             ));
         }
         let (discovery, verifier) = (&self.provider.discovery, derived(attempt, "verifier"));
@@ -165,8 +165,8 @@ impl AuthService {
                 Ok(token.to_owned())
             } else {
                 let message = format!(
-                    "The token has {} bytes, but browsers keep at most {MAX_COOKIE_BYTES}. Longer ones need `token` in \
-                     libra.security.authentication.",
+                    "The token has {} bytes, but browsers keep at most {MAX_COOKIE_BYTES}. To use longer tokens, add \
+                     `token` to libra.security.authentication.",
                     token.len()
                 );
                 Err(ServiceError::new(ErrorCode::InvalidRequest, message))
@@ -227,7 +227,7 @@ impl AuthService {
             ErrorCode::NoLeader => ServiceError::no_leader(false),
             ErrorCode::DiskFull => ServiceError::new(
                 error.code,
-                "the disk is full: no Kerberos login is accepted",
+                "the coordinator's disk is full, so it refuses Kerberos logins",
             ),
             _ => error,
         })
@@ -282,7 +282,7 @@ impl AuthService {
 }
 
 fn refused(why: &str) -> ServiceError {
-    tracing::warn!("a login at the identity provider is refused: {why}");
+    tracing::warn!("refused a login through the identity provider: {why}");
     ServiceError::new(ErrorCode::Unauthenticated, why)
 }
 

@@ -172,7 +172,8 @@ pub(crate) fn is_built_in_user(name: &str) -> bool {
 /// Why a user cannot have this name; `None` if the name is allowed.
 pub(crate) fn user_name_error(field: &str, name: &str) -> Option<FieldError> {
     if is_built_in_user(name) {
-        let allowed = "a name other than those that Libra reserves for itself: `admin`, `anonymous`, `bootstrap` and `libra`";
+        let allowed =
+            "any name except the reserved names `admin`, `anonymous`, `bootstrap` and `libra`";
         return Some(FieldError::new(field, name, allowed));
     }
     let error = name.parse::<UserName>().err()?;

@@ -232,7 +232,8 @@ impl BatchService {
     ) -> Result<BatchDriverResponse, ServiceError> {
         let message = format!(
             "the program did not start: its plug-in speaks protocol {}, but the coordinator speaks protocol \
-             {PLUGIN_PROTOCOL}. An operator can help: give drivers the plug-in of this release (spark.launch.jar, or the image)",
+             {PLUGIN_PROTOCOL}. An operator must install this release's plug-in for the drivers (in spark.launch.jar \
+             or the image)",
             report.protocol
         );
         let end = EndBatch {

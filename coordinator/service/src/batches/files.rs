@@ -168,7 +168,7 @@ impl BatchService {
             .view(|registry| registry.content(sha256).is_none())
             && let Err(error) = self.core.results.batch_files().remove(key).await
         {
-            tracing::warn!(%error, file = %key, "cannot remove the content of a refused upload yet");
+            tracing::warn!(%error, file = %key, "cannot delete the file of a rejected upload yet");
         }
     }
 

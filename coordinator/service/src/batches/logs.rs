@@ -56,12 +56,12 @@ impl BatchService {
     ) -> Result<LogStream, ServiceError> {
         let found = self.batch_record(caller, id).await?;
         if !caller.owns(&found.user) {
-            let message = format!("only its own user may read the log of `{id}`");
+            let message = format!("only the user who submitted `{id}` may read its log");
             return Err(forbidden(message));
         }
         if let Some(wrong) = attempt.filter(|it| !(1..=found.attempts).contains(it)) {
             let allowed = format!(
-                "an attempt that has begun, counted from 1; `{id}` has {}",
+                "a number from 1 to the number of attempts (`{id}` has had {})",
                 found.attempts
             );
             return Err(ServiceError::invalid("attempt", wrong.to_string(), allowed));
@@ -239,8 +239,8 @@ impl Reader {
         };
         let limit = self.service.core.config().batches.all_log_bytes();
         let message = format!(
-            "the log of {part}`{}` was deleted: a coordinator keeps at most {limit} bytes of logs, 100 times \
-             libra.batches.log-bytes, and deletes the oldest first{hint}",
+            "the log of {part}`{}` was deleted: a coordinator keeps at most {limit} bytes of logs (100 times \
+             libra.batches.log-bytes) and deletes the oldest first{hint}",
             self.batch
         );
         ServiceError::new(ErrorCode::ResultExpired, message)

@@ -18,7 +18,7 @@ impl BackgroundService {
         let advice = if batch.may_restart() {
             ""
         } else {
-            ". Look at what the program has written before you run it again"
+            ". Check what data the program has written before you run it again"
         };
         let message = format!("the driver of the batch is lost: {reason}{advice}");
         let driver = batch.driver.clone().unwrap_or_default();

@@ -131,7 +131,7 @@ fn validate(
     let mut errors = Vec::new();
     for (field, reference) in references(request) {
         if reference.trim().is_empty() {
-            let allowed = "`libra:` and the name of an uploaded file, or a path or URL for Spark";
+            let allowed = "`libra:NAME` for an uploaded file, or a path or URL that Spark can read";
             errors.push(FieldError::new(field, reference, allowed));
         } else if let Some(upload) = UploadReference::read(reference)
             && let Err(error) = upload.check()
@@ -175,12 +175,14 @@ fn validate(
         errors.push(FieldError::new("timeoutSeconds", value, allowed));
     }
     if let (Restart::Never, Some(max)) = (request.restart, request.max_restarts) {
-        let allowed = "a limit only if `restart` is `on-failure`";
+        let allowed = "leave it unset unless `restart` is `on-failure`";
         errors.push(FieldError::new("maxRestarts", max.to_string(), allowed));
     }
     let bytes = program_of(request).encoded_len();
     if bytes > MAX_PROGRAM_BYTES {
-        let allowed = format!("at most {MAX_PROGRAM_BYTES} bytes together with files and settings");
+        let allowed = format!(
+            "at most {MAX_PROGRAM_BYTES} bytes for arguments, file names and settings together"
+        );
         errors.push(FieldError::new("args", format!("{bytes} bytes"), allowed));
     }
     ServiceError::check_fields(errors)

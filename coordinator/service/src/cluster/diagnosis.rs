@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::clock::{millis, now_ms};
 use libra_actors::session::Plugin;
-use libra_config::{Address, Config, DeployMode, Key};
+use libra_config::{Address, Config, DeployMode, Key, listeners};
 use libra_proto::admin::{
     Build, ComponentDiagnosis, DiagnoseResponse, DiskDiagnosis, FsyncDiagnosis, LeaseDiagnosis,
     PluginState, RaftDiagnosis, Reachable, ServerDiagnosis, SettingDiagnosis, TaskReaper,
@@ -17,7 +17,6 @@ use libra_raft::registry::{FEATURE_LEVEL, Registry};
 use libra_raft::{DiskPolicy, Formation, Role, Status};
 use tokio::time::Instant;
 
-use crate::cluster::listeners;
 use crate::{Caller, ClusterService, ServiceError, SettingView};
 
 /// The report waits at most this long for a leader.
@@ -49,6 +48,7 @@ impl ClusterService {
             settings: self.compared_settings(),
             settings_version: self.core.view(version),
             avoidable_limits: self.pools.avoidable_limits(),
+            full_history: self.core.registry.history.full(),
             components: self.components(),
             ready: ready.is_ok(),
             not_ready_reason: ready.err().unwrap_or_default().to_owned(),

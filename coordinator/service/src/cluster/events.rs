@@ -123,8 +123,7 @@ impl EventReader {
                 }
                 () = self.core.drained() => {
                     let message =
-                        "this node is shutting down: continue on another node, after the last \
-                         position";
+                        "this node is shutting down: resume on another node from the last position received";
                     return Err(ServiceError::new(ErrorCode::Draining, message));
                 }
             }

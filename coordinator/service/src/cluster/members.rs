@@ -83,7 +83,7 @@ impl ClusterService {
         let mut voters = members.iter().filter(|member| member.voter);
         let first = voters.next().map(|member| member.node_id);
         if first == Some(node) && voters.next().is_none() {
-            let message = format!("node {node} is the last voter of its cluster");
+            let message = format!("cannot remove node {node}: it is the last voter of its cluster");
             let error = ServiceError::new(ErrorCode::LastVoter, message);
             return Err(error.with("node_id", node));
         }
@@ -222,8 +222,9 @@ impl ClusterService {
         caller.may_administer()?;
         self.core.catch_up(caller).await?;
         if self.registered(node)? == NodeState::Down {
-            let message =
-                format!("node {node} is DOWN: it rejoins automatically when it is started");
+            let message = format!(
+                "cannot undrain node {node}: it is DOWN. Start it, and it rejoins automatically"
+            );
             let error = ServiceError::new(ErrorCode::NodeNotUp, message);
             return Err(error.with("node_id", node));
         }
@@ -271,7 +272,7 @@ impl ClusterService {
         let taken = raft.take_snapshot(caller.time_left()).await;
         let taken = taken.map_err(|error| match error {
             SnapshotError::TimedOut { .. } if raft.is_disk_full() => {
-                let message = "the disk is full: no snapshot is written";
+                let message = "cannot write a snapshot: the disk is full";
                 ServiceError::new(ErrorCode::NoSnapshot, message)
             }
             SnapshotError::TimedOut { .. } => ServiceError::outcome_unknown(&error.to_string()),

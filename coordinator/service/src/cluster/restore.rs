@@ -183,8 +183,8 @@ impl ActiveRestore<'_> {
             return Ok(());
         }
         let message = format!(
-            "the backup has the session mode {0}, but this cluster has the sharing level {1}; allowed: a new \
-             cluster with the mode {0}",
+            "the backup's session mode {0} is incompatible with this cluster's sharing level {1}; restore it into a \
+             new cluster with the session mode {0}",
             mode.label(),
             level.label()
         );

@@ -39,7 +39,7 @@ macro_rules! table {
 
 table! {
     InvalidRequest: "invalid-request", 400, "The request is not valid",
-        "correct what the message names, and send the request again";
+        "fix the problem that the message describes, and send the request again";
     Unauthenticated: "unauthenticated", 401, "Authentication is required",
         "pass a valid token with --token-file or LIBRA_TOKEN, or run `libra login`";
     Forbidden: "forbidden", 403, "Permission denied",
@@ -74,7 +74,8 @@ table! {
     SessionFailed: "session-failed", 409, "The session has failed",
         "the session's field `error` has the cause; remove the cause, and open a new session";
     ModeShared: "mode-shared", 409, "The cluster runs in SHARED mode",
-        "in SHARED mode, use the session `default`, which cannot be closed while all users share it. Named sessions need ISOLATED mode";
+        "use the session `default`, which all users share. To create and close your own sessions, the cluster must \
+         run in ISOLATED mode";
     NoBatches: "no-batches", 409, "No Spark cluster is configured for batches",
         "set libra.batches.master or spark.launch.master, and spark.launch.spark-home";
     PoolInUse: "pool-in-use", 409, "The pool has queued or running statements",
@@ -93,7 +94,8 @@ table! {
     StatementNotFinished: "statement-not-finished", 409, "The statement has not ended",
         "poll the statement until it has ended, then request its result again";
     StatementFailed: "statement-failed", 409, "The statement has no result",
-        "the statement has failed or was cancelled: read its `error`, and check `written` before you repeat a write";
+        "the statement has failed or was cancelled: read its `error`, and check the field `written` before you repeat \
+         a write";
     BodyTooLarge: "body-too-large", 413, "The body is too long",
         "send a smaller request, or raise libra.limits.body-bytes";
     CodeTooLarge: "code-too-large", 413, "The statement is too long",
@@ -111,7 +113,7 @@ table! {
     QueuedBytes: "queued-bytes", 429, "Too much statement text is queued",
         "retry when queued statements have started, or raise libra.limits.queued-bytes";
     TooManyStatements: "too-many-statements", 429, "Too many queued and running statements",
-        "wait for statements or cancel some, or raise libra.limits.statements-per-session or statements-per-user";
+        "wait for statements to end, cancel some, or raise libra.limits.statements-per-session or statements-per-user";
     TooManyFileBytes: "too-many-file-bytes", 429, "The uploaded files have reached their size limit",
         "raise libra.batches.upload-bytes; files that no batch uses are deleted after libra.history.days";
     TooManyRequests: "too-many-requests", 429, "Too many concurrent requests",
@@ -135,19 +137,21 @@ table! {
     DiskFull: "disk-full", 503, "The disk is full",
         "free some space on that node's disk, or send the request to another node";
     FileUnavailable: "file-unavailable", 503, "The file or log is unavailable",
-        "retry later; `libra admin doctor` shows nodes that are down and disks that are full. Upload a lost file again";
+        "retry later; `libra admin doctor` shows down nodes and full disks. If the file is lost, upload it again";
     ResultUnavailable: "result-unavailable", 503, "The result is temporarily unavailable",
         "request the result again, without repeating the statement; `libra admin nodes list` shows whether a node is down";
     ResultLost: "result-lost", 409, "The stored result is lost",
-        "no node has a copy: run a query again, but do not repeat a write. A higher libra.results.replicas survives more failures";
+        "no node has a copy. If the statement only reads, run it again; do not repeat a write. Raise \
+         libra.results.replicas to survive more node failures";
     /// The statement is only in the history, which stores no rows.
     ResultExpired: "result-expired", 410, "The result is no longer kept",
-        "run a query again, but do not repeat a write that has succeeded. The message names the setting that limits retention";
+        "if the statement only reads, run it again; do not repeat a write that has succeeded. The message names the \
+         setting that limits retention";
     /// The client's session is not open yet. A Spark Connect client should try again.
     SessionStarting: "session-starting", 503, "The session is starting",
         "retry in a moment; if the session does not open, check its Spark server with `libra admin servers list`";
     ResultNotKept: "result-not-kept", 409, "The result was streamed to its client and not stored",
-        "run the query again. To read a result more than once, submit the query over REST, within libra.results.max-rows and max-bytes";
+        "run the query again. Libra stores a result if you use REST and it fits libra.results.max-rows and max-bytes";
     NoIdentityProvider: "no-identity-provider", 503, "The identity provider is unavailable",
         "the log of that node has the cause; tokens that Libra has issued keep working";
     NoServer: "no-server", 503, "No Spark server accepts new sessions",
@@ -195,13 +199,14 @@ table! {
     ServerGroupNotFound: "server-group-not-found", 404, "No such server group",
         "`libra admin server-groups list` shows the groups";
     ServerGroupInUse: "server-group-in-use", 409, "The server group is in use",
-        "give its pools another group (`libra admin pools set NAME --server-group default`), and let its statements end";
+        "move its pools to another group (`libra admin pools set NAME --server-group default`), and let its statements \
+         end";
     /// Only for an exclusive group. In other groups, statements wait.
     ServerGroupFull: "server-group-full", 429, "The server group is at its maximum size",
         "close a session, or raise the limit: `libra admin server-groups set NAME --max N`";
     OtherServerGroup: "other-server-group", 400, "The pool belongs to another server group",
-        "open another session for this pool: a session stays in the server group of its first pool";
-    LastAdmin: "last-admin", 409, "The token is the last credential of administrators",
+        "open a new session for this pool: a session cannot move to another server group";
+    LastAdmin: "last-admin", 409, "The token is the last administrator credential",
         "create another token first: `libra admin tokens create --user NAME --role admin`";
     NotFresh: "not-fresh", 409, "The cluster is in use",
         "restore into a new cluster: stop the nodes, give them empty data directories, start them again, and restore before anything is submitted";

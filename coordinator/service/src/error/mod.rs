@@ -222,8 +222,8 @@ impl ServiceError {
 
     /// The error for a request to create or close a session in SHARED mode, which has only one session.
     pub fn mode_shared() -> Self {
-        let message = "the cluster runs in SHARED mode: REST has only the session `default`, which cannot \
-                       be created, and cannot be closed while all users share it";
+        let message = "the cluster runs in SHARED mode: all REST requests use the session `default`. In this mode you \
+            cannot create a session or close `default`";
         Self::new(ErrorCode::ModeShared, message)
     }
 

@@ -64,20 +64,22 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
         }
         RejectionCode::NotFresh => {
             let message = format!(
-                "a backup can only be restored into a new cluster, but this one has `{subject}`"
+                "a backup can only be restored into a new cluster, but this cluster already contains `{subject}`"
             );
             ServiceError::new(ErrorCode::NotFresh, message).with("found", subject)
         }
         RejectionCode::BadBackup => {
             let message = match rejection.limit {
                 0 => format!("the backup's records are incomplete or inconsistent: {subject}"),
-                limit => format!("the backup is too large to restore: at most {limit} bytes"),
+                limit => format!("the backup is too large to restore (limit: {limit} bytes)"),
             };
             ServiceError::new(ErrorCode::MalformedBackup, message)
         }
         RejectionCode::FeatureLevel => {
             let (needed, present) = (subject, rejection.limit);
-            let message = format!("feature level {needed} is needed, this cluster has {present}");
+            let message = format!(
+                "this request needs feature level {needed}, but the cluster has level {present}"
+            );
             ServiceError::new(ErrorCode::FeatureLevel, message).with("level", present)
         }
         RejectionCode::UnknownServer => {
@@ -86,7 +88,7 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
         }
         RejectionCode::ServerInUse => {
             let message = format!(
-                "server `{subject}` has live sessions, or still runs their statements: {}",
+                "server `{subject}` still has live sessions or running statements ({})",
                 rejection.limit
             );
             ServiceError::new(ErrorCode::ServerInUse, message).with("server", subject)
@@ -109,15 +111,15 @@ pub(crate) fn refused(rejection: &Rejection) -> ServiceError {
         }
         RejectionCode::TooManyKerberosTokens => {
             let message = format!(
-                "`{subject}` has logged in {} times in a few minutes: send the cookie of the last answer, or keep the \
-                 connection open",
+                "`{subject}` has made too many Kerberos logins ({} in a few minutes): send the cookie from the last \
+                 response, or keep the connection open",
                 rejection.limit
             );
             ServiceError::new(ErrorCode::TooManyRequests, message)
         }
         RejectionCode::KerberosReplay => {
-            let message = "this Kerberos token was used before: send a new one with each request, or the cookie of the \
-                           last answer";
+            let message = "this Kerberos token was used before: send a new one with each request, or send the cookie \
+                from the last response";
             ServiceError::new(ErrorCode::Unauthenticated, message)
         }
         RejectionCode::PolicyConflict => ServiceError::new(ErrorCode::PolicyConflict, subject),

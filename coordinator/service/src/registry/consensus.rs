@@ -159,7 +159,7 @@ impl Core {
                 Err(ServiceError::code_too_large(bytes, limit))
             }
             Some(Err(ProposeError::DiskFull { .. })) if !in_doubt => {
-                let message = "the disk is full: no statement or session is accepted";
+                let message = "the disk is full: new statements and sessions are refused";
                 Err(ServiceError::new(ErrorCode::DiskFull, message))
             }
             Some(Err(_)) => Err(ServiceError::no_leader(in_doubt)),

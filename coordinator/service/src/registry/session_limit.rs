@@ -41,7 +41,7 @@ impl Core {
                 (id, left.as_secs())
             });
             let next_to_close = match next {
-                Some((id, seconds)) => format!("{id} is closed in {seconds} s if it stays idle"),
+                Some((id, seconds)) => format!("{id} will be closed in {seconds} s if it stays idle"),
                 None => "none of them is closed automatically".to_owned(),
             };
             let (which, error) = match share {
@@ -51,8 +51,8 @@ impl Core {
                 ),
                 share => (
                     format!(
-                        "all {share} sessions that one user can have of the {limit} in \
-                         libra.session.max-sessions (libra.limits.user-share)"
+                        "all {share} sessions of your quota (libra.limits.user-share; libra.session.max-sessions is \
+                         {limit})"
                     ),
                     ServiceError::share_reached(Limit::Sessions, limit, share),
                 ),

@@ -159,7 +159,9 @@ impl ResultService {
             return Err(ServiceError::new(ErrorCode::StatementNotFinished, message));
         }
         if found.record.forwarded.is_some() && state == StatementState::Succeeded {
-            let message = format!("the result of `{job}` went directly to a Spark Connect client");
+            let message = format!(
+                "the result of `{job}` was streamed to a Spark Connect client and not stored"
+            );
             return Err(ServiceError::new(ErrorCode::ResultNotKept, message));
         }
         if !found.has_result() {

@@ -135,8 +135,8 @@ impl OneTimeResult {
 /// because the coordinator that received them from Spark has died.
 pub fn already_read(job: JobId) -> ServiceError {
     let message = format!(
-        "the result of {job} exceeds libra.results.max-rows or max-bytes, so it can be read only once, without an \
-         interruption: run the query again. The first rows are kept, for REST"
+        "the result of {job} exceeds libra.results.max-rows or max-bytes, so it can be read only once and cannot be \
+         resumed: run the query again. The first rows are still available over REST"
     );
     ServiceError::new(ErrorCode::ResultNotKept, message)
 }

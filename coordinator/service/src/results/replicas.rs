@@ -19,10 +19,10 @@ impl ReplicaRegistry for RaftRegistry {
         match self.propose(command::Kind::PutReplicas(put)).await {
             Proposed::Applied(_) => {}
             Proposed::Rejected(rejection) => {
-                tracing::debug!(job_id = %job, ?rejection, "copies of the result not recorded");
+                tracing::debug!(job_id = %job, ?rejection, "the result's replicas were not recorded");
             }
             Proposed::Unknown(reason) => {
-                tracing::debug!(job_id = %job, reason, "copies of the result perhaps not recorded");
+                tracing::debug!(job_id = %job, reason, "the result's replicas may not have been recorded");
             }
         }
     }

@@ -13,8 +13,7 @@ use crate::auth::rights::{is_left_to_ranger, owners_of};
 use crate::caller::forbidden;
 use crate::{Caller, RightsService, ServiceError};
 
-const NO_OWNERS: &str =
-    "No Spark server can report owners now, so rights by ownership are missing here";
+const NO_OWNERS: &str = "This list omits rights that come from ownership: no Spark server is available to look up the owners";
 
 /// A question about the rights of one user.
 #[derive(Debug, Clone, Copy, Default)]

@@ -89,7 +89,7 @@ impl RightsService {
             .await?;
         } else {
             let kept = format!(
-                "{from} also keeps the grants of OWN until the hand-over is complete, because views may need them"
+                "The OWN grants of {from} stay until the hand-over is complete, because views may need them"
             );
             outcome.failures.push(kept);
         }
@@ -125,7 +125,8 @@ impl RightsService {
             Ok(_) => {
                 outcome.objects.extend(written);
                 outcome.warnings.push(format!(
-                    "The policies now read other tables with the rights of {to}. If {to} lacks a right, affected users are denied access"
+                    "The transferred policies now read lookup tables with the rights of {to}. If {to} cannot read \
+                     such a table, queries under that policy are denied"
                 ));
             }
             Err(error) => outcome
@@ -140,12 +141,12 @@ impl RightsService {
                 return Err(ServiceError::invalid(field, name, "the name of a user"));
             }
         }
-        let same = (from == to).then(|| "it is the old owner".to_owned());
+        let same = (from == to).then(|| "the old and new owner are the same".to_owned());
         match same.or_else(|| self.doubt_about(to)) {
             Some(why) => Err(ServiceError::invalid(
                 "to",
                 to,
-                format!("another user who can log in, but {why}"),
+                format!("another user who can log in ({why})"),
             )),
             None => Ok(()),
         }
@@ -168,7 +169,8 @@ impl RightsService {
         if !servers.is_empty() {
             outcome.warnings = self.core.view(|registry| {
                 let idle = registry.server_group_names().filter(|it| registry.is_elastic(it) && registry.launched_in(it).next().is_none());
-                idle.map(|it| format!("The group {it} has no server now. If it has a catalog of its own, run there: {sql}")).collect()
+                idle.map(|it| format!("The server group {it} was skipped: it has no running server. If it has its own \
+                    catalog, run this statement in that group: {sql}")).collect()
             });
         }
         for server in &servers {
@@ -257,13 +259,18 @@ impl RightsService {
     pub(super) fn unreached_catalogs(&self, servers: &[Client]) -> Vec<String> {
         let names = self.core.options.servers.names();
         if names.is_empty() {
-            return vec!["No shared Spark server runs, and only Spark knows the owners".to_owned()];
+            return vec![
+                "The owners cannot be read, because no shared Spark server is running".to_owned(),
+            ];
         }
         let unreached = names
             .iter()
             .filter(|name| !self.has_tables_of(servers, name));
-        let sentence =
-            |name| format!("The tables of {name} were not searched: it is down, or has no plug-in");
+        let sentence = |name| {
+            format!(
+                "The tables on server {name} were not searched: the server is down, or has no plug-in"
+            )
+        };
         unreached.map(sentence).collect()
     }
 

@@ -49,8 +49,9 @@ impl RightsService {
                 cure,
             };
             let Ok(Some(views)) = answer else {
-                let reason = "Spark has not searched its catalogs in time".to_owned();
-                let cure = "the console's page of a user lists what they own".to_owned();
+                let reason = "the search of Spark's catalogs timed out".to_owned();
+                let cure =
+                    "open a user's page in the console to see the objects they own".to_owned();
                 reports.push(report((PromiseState::Unspecified, reason, cure)));
                 continue;
             };
@@ -114,8 +115,9 @@ impl RightsService {
         let former = admins_before.iter().filter(|it| !admins_now.contains(it));
         let warning = |user: &String| {
             format!(
-                "{user} is no longer an administrator. Views that {user} owns now fail for their readers, unless {user} has grants \
-                 on their tables. Read each view's query, and run ALTER VIEW … OWNER TO. The console's page of {user} lists them."
+                "{user} is no longer an administrator. Queries on views owned by {user} now fail, unless {user} has \
+                 grants on the underlying tables. Read each view's query, and run ALTER VIEW … OWNER TO. The console \
+                 lists these views on the page of {user}."
             )
         };
         former.map(warning).collect()
@@ -132,7 +134,8 @@ impl Leaver {
         let hand_over = format!("libra admin users hand-over {user} --to USER");
         if !self.was_admin {
             let reason = format!(
-                "{user} is disabled, and still owns {named}. They stop working when {user} loses a grant, a group or an administrator's token"
+                "{user} is disabled, and still owns {named}. These views run with the rights of {user}, and fail if \
+                 {user} loses a grant, group or admin token that they need"
             );
             return (PromiseState::Limited, reason, hand_over);
         }
@@ -144,10 +147,12 @@ impl Leaver {
             PromiseState::Limited
         };
         let reason = format!(
-            "{user} is no longer an administrator, and still owns {named}. They fail unless {user} has grants on their tables"
+            "{user} is no longer an administrator, and still owns {named}. These views fail unless {user} has grants \
+             on the underlying tables"
         );
         let cure = format!(
-            "{hand_over}. It refuses a view that fails: read its query, and run ALTER VIEW … OWNER TO"
+            "{hand_over}. This command does not transfer views that already fail. For those, review the query, and \
+             run ALTER VIEW … OWNER TO"
         );
         (state, reason, cure)
     }

@@ -181,17 +181,18 @@ fn check_each(
 /// If no session may set this key, describes what is allowed instead.
 fn refusal(key: &str, launch: Option<&Launch>) -> Option<String> {
     let allowed = if is_job_property(key) {
-        "no value, because Spark sets this key for each job; set a statement's pool in the field \
+        "none; Spark sets this key for each job, so remove it. Set a statement's pool in the field \
          `pool` of the request"
             .to_owned()
     } else if let Some(launch) = launch {
         launch.refusal(key)?
     } else if let Some(plain) = key.strip_prefix(HADOOP_PREFIX) {
         format!(
-            "`{plain}`: Spark reads keys with `{HADOOP_PREFIX}` only at startup, so omit the prefix in a session"
+            "the key `{plain}`, without the prefix; Spark reads `{HADOOP_PREFIX}` keys only at startup"
         )
     } else if is_fixed_conf(key) {
-        "no value, because Spark sets this key for the whole server, not for a session".to_owned()
+        "none; this key applies to the whole Spark server, not to a session, so remove it"
+            .to_owned()
     } else {
         return None;
     };

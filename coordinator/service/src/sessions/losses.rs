@@ -25,7 +25,7 @@ pub fn losses<'a>(
     let mut losses = lost_state(session, state);
     losses.extend(streams.map(|stream| MoveBlocker {
         what: format!("the streaming query {}", JobId(stream.job)),
-        why: "it runs on this server; stop it, and start it again".to_owned(),
+        why: "it cannot move while it runs; stop it, and restart it after the move".to_owned(),
     }));
     losses
 }
@@ -34,7 +34,8 @@ fn lost_state(session: &SessionRecord, state: Option<&SessionStateRecord>) -> Ve
     if !session.keeps_state && session.incarnation.is_some() {
         return vec![MoveBlocker {
             what: "its settings, views, functions and variables".to_owned(),
-            why: "its Spark server has no plug-in of Libra that reports them".to_owned(),
+            why: "Libra cannot copy them: this Spark server has no compatible Libra plug-in"
+                .to_owned(),
         }];
     }
     let Some(state) = state else {
@@ -96,7 +97,7 @@ pub fn reasons_to_stay(
     {
         add(
             "its uploads and secrets".to_owned(),
-            "their folder may end with the server; set spark.catalog.warehouse",
+            "they may be lost when this server stops; set spark.catalog.warehouse to shared storage",
         );
     }
     reasons

@@ -247,7 +247,7 @@ impl ServerDirectory {
         }
         if server.has_secrets {
             return Err(format!(
-                "the token or the headers of {name} are missing in this node's file"
+                "the token or the headers of {name} are missing from this node's configuration file"
             ));
         }
         ServerAddress::parse(&format!("{name}/;{}", server.parameters))

@@ -91,7 +91,8 @@ impl ServerService {
         });
         (!names.is_empty()).then(|| {
             format!(
-                "{server} is in a commit or runs a stream, and still locks {}. If its process has ended, free them: libra admin locks release {server}",
+                "{server} still locks {} for a commit or a streaming query. If its process has ended, release the \
+                 locks: libra admin locks release {server}",
                 Vec::from_iter(names).join(", ")
             )
         })
@@ -140,7 +141,8 @@ impl ServerService {
         });
         if silent.is_empty() && !alive.is_empty() {
             let allowed = format!(
-                "an owner that has not renewed its locks for {LOCK_TIMEOUT:?}; this one may still write"
+                "a server that has not renewed its locks for {LOCK_TIMEOUT:?}. This server renewed its locks recently \
+                 and may still write"
             );
             return Err(ServiceError::invalid("owner", server, allowed));
         }
@@ -315,11 +317,12 @@ pub(crate) fn waiting_for_recovery(
     let LockOwner { server, death, .. } = registry.lock_owner(&write.process)?;
     let message = match death {
         Some(death) => format!(
-            "{server} is dead ({}). Libra looks for the commit in the table's log",
+            "{server} is dead ({}). Libra is checking in the table's log whether the write was committed",
             death.proof
         ),
         None => format!(
-            "{server} may still commit. If its process has ended, an operator can confirm that: libra admin locks release {server}"
+            "{server} may still commit this write. If its process has ended, an operator can release its locks: libra \
+             admin locks release {server}"
         ),
     };
     Some(WaitingFor {
@@ -343,7 +346,7 @@ pub(crate) fn describe_wait(registry: &Registry, operation: &str) -> String {
         }
         // The waiter renews its own lock, so the clock of the registry moves.
         Some((owner, _)) if is_silent(owner, registry.clock_ms()) => format!(
-            "{} has the lock and does not answer. An operator can help: libra admin doctor",
+            "{} has the lock and does not answer. Ask an operator to run: libra admin doctor",
             owner.server
         ),
         Some((owner, _)) => format!("{} has the lock", owner.server),

@@ -72,7 +72,8 @@ impl ServerService {
             }
             Some(level) => {
                 let message = format!(
-                    "the server group {group} has the sharing level {}, which needs the other session mode",
+                    "the server group {group} has the sharing level {}, which does not work with this cluster's \
+                     session mode",
                     level.label()
                 );
                 return Err(ServiceError::new(ErrorCode::ModeShared, message));

@@ -82,10 +82,10 @@ fn shrunk_slot_reserves(registry: &Registry, server: &str) -> Option<PromiseRepo
         promise: SHORT_QUERIES.to_owned(),
         state: PromiseState::Limited,
         reason: format!(
-            "reserves take at most half of its {slots} slots, so they shrink to {}",
+            "pools can reserve at most half of the server's {slots} slots, so their reserved slots are reduced: {}",
             shrunk.join(", ")
         ),
-        cure: "give it more slots, or lower reservedSlots (deploy/docs/reserves.md)".to_owned(),
+        cure: "add slots to the server, or lower reservedSlots (deploy/docs/reserves.md)".to_owned(),
     })
 }
 

@@ -22,8 +22,8 @@ impl Core {
             return Ok(());
         }
         let message = format!(
-            "nothing was run, because {server} was started before `run-as: user` was set. An operator can help: give \
-             its server group the sharing level server-per-user or server-per-session, and close this session"
+            "nothing was run: {server} was started before `run-as: user` was set, so it does not run as you. Have an \
+             operator set its group's sharing level to server-per-user or server-per-session, then close this session"
         );
         Err(ServiceError::new(ErrorCode::ModeShared, message))
     }
@@ -134,7 +134,7 @@ impl ServerService {
         self.prepare_server_change(caller).await?;
         let RemoveServerRequest { id, force } = request;
         if !self.shared_server(&id)?.is_fixed() {
-            let allowed = "a fixed server; a launched one ends when you drain it";
+            let allowed = "a fixed server. To remove a server that Libra launched, drain it";
             return Err(ServiceError::invalid("id", id, allowed));
         }
         let remove = command::Kind::RemoveServer(RemoveServer {

@@ -256,7 +256,8 @@ fn check_change(
     } else {
         ("source", present.source(), wanted.source())
     };
-    let allowed = format!("{old}; for another kind of servers, remove the group first");
+    let allowed =
+        format!("{old} (the current value); for this change, remove the group and create it again");
     Err(ServiceError::invalid(field, new, allowed))
 }
 
@@ -291,7 +292,7 @@ fn apply_change(
             errors.push(FieldError::new(
                 field,
                 value,
-                "the value with its secret, or exactly what the group shows",
+                "the full value including its secret, or the current redacted value unchanged",
             ));
         } else if let Err(allowed) = set(&mut settings, &field, value) {
             errors.push(FieldError::new(field, value, allowed));

@@ -126,7 +126,7 @@ impl StatementService {
         caller.may_run()?;
         if self.core.options().config.mcp != McpMode::Write {
             return Err(forbidden(
-                "agents have read-only access. An operator can set libra.mcp to write".to_owned(),
+                "agents have read-only access. An operator can set libra.mcp to `write`".to_owned(),
             ));
         }
         if self.rights.statement_access(caller).is_reader {
@@ -235,7 +235,7 @@ impl StatementService {
             let caller = caller.with_leader_deadline(Instant::now() + RECEIPT_TIMEOUT);
             let noted = core.propose(&caller, command::Kind::NoteAnswer(note));
             if let Err(error) = noted.await {
-                tracing::debug!(%error, job = note.job, "the answer to an agent is not recorded");
+                tracing::debug!(%error, job = note.job, "cannot record the response to an agent");
             }
         }))
     }
@@ -246,7 +246,7 @@ fn check_stateless(sql: &str) -> Result<(), ServiceError> {
     if !may_add_to_session(sql) {
         return Ok(());
     }
-    let allowed = "one statement of Spark SQL that leaves nothing in its session. So no USE, SET, CACHE, CALL, variables, scripts \
-                   or temporary views: write full names, use WITH";
+    let allowed = "one Spark SQL statement that creates no session state (no USE, SET, CACHE, CALL, variables, \
+        scripts or temporary views). Use fully qualified names and WITH instead";
     Err(ServiceError::invalid("sql", sql, allowed))
 }

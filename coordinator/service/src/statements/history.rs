@@ -7,7 +7,8 @@ use libra_proto::registry::StatementRecord;
 use libra_proto::types::{JobId, NodeId, SessionId};
 use libra_raft::registry::Registry;
 use libra_storage::history::{
-    HistoryError, LoadReport, Loads, PAGE_CODE_BYTES, RunTime, Search, TableUser, run_time_ms,
+    HistoryError, LoadReport, Loads, PAGE_CODE_BYTES, RunTimes, Search, SearchPage, TIME_LIMIT,
+    TableUser, run_time_ms,
 };
 use libra_storage::live::LiveStatus;
 
@@ -18,8 +19,10 @@ use crate::{Caller, ServiceError, StatementFilter, StatementService, StatementSn
 #[derive(Debug, Clone)]
 pub struct StatementPage {
     pub statements: Vec<StatementSnapshot>,
-    /// The last statement on this page, if more pages follow. The next page starts after it.
+    /// The next page has the statements that were accepted before this one. `None` on the last page.
     pub next: Option<JobId>,
+    /// Whether a search for a text has stopped at its time limit. Then the page can be short or empty.
+    pub is_partial: bool,
 }
 
 impl StatementService {
@@ -40,24 +43,16 @@ impl StatementService {
         let filter = &self.with_session_id(caller, filter)?;
         let now_ms = self.core.now_ms();
         let (boundary, recent) = self.core.view(|registry| {
-            let boundary = self.boundary(registry);
-            let newer = registry.newer_than(boundary).into_iter();
-            let newer = newer.filter(|record| {
-                after.is_none_or(|after| record.job < after.0)
-                    && caller.sees(&record.user)
-                    && filter.matches(record, now_ms)
-            });
-            (boundary, self.page(registry, newer, limit))
+            let (boundary, recent) = self.recent(registry, caller, filter, after, now_ms);
+            (boundary, self.page(registry, recent, limit))
         });
-        let search = Search {
-            before: after,
-            ended_before: Some(boundary),
-            ..search_of(caller, filter, limit, now_ms)
-        };
-        Ok(recent.merge(self.search(search).await?, limit))
+        let search = search_of(caller, filter, after, Some(boundary), limit, now_ms);
+        let older = self.core.registry.history.search(search).await?;
+        Ok(recent.merge(self.past_page(older), limit))
     }
 
-    /// Returns the statements that match the filter and ran longest: at most `limit`, the longest first.
+    /// Returns the statements that match the filter and ran longest: at most `limit`, the longest first. `after`
+    /// continues a partial page.
     ///
     /// # Errors
     /// When there is no such session, no leader, or the history cannot be read.
@@ -65,27 +60,45 @@ impl StatementService {
         &self,
         caller: &Caller,
         filter: &StatementFilter,
+        after: Option<JobId>,
         limit: usize,
-    ) -> Result<Vec<StatementSnapshot>, ServiceError> {
+    ) -> Result<StatementPage, ServiceError> {
         self.core.catch_up(caller).await?;
         let filter = &self.with_session_id(caller, filter)?;
         let now_ms = self.core.now_ms();
-        let (boundary, mut found) = self.core.view(|registry| {
-            let boundary = self.boundary(registry);
-            let newer = registry.newer_than(boundary).into_iter();
-            let newer = newer.filter(|it| caller.sees(&it.user) && filter.matches(it, now_ms));
-            let newer = newer.collect::<Vec<_>>();
-            (boundary, self.statement_snapshots(registry, &newer))
+        let (boundary, recent) = self.core.view(|registry| {
+            let (boundary, recent) = self.recent(registry, caller, filter, after, now_ms);
+            (
+                boundary,
+                self.statement_snapshots(registry, &Vec::from_iter(recent)),
+            )
         });
-        let search = Search {
-            ended_before: Some(boundary),
-            longest_first: true,
-            ..search_of(caller, filter, limit, now_ms)
-        };
-        found.extend(self.search(search).await?.statements);
+        let search = search_of(caller, filter, after, Some(boundary), limit, now_ms);
+        let mut page = self.past_page(self.core.registry.history.longest(search).await?);
+        let found = &mut page.statements;
+        found.extend(recent.into_iter().filter(|it| Some(it.job()) >= page.next));
         found.sort_by_key(|it| std::cmp::Reverse((run_time_ms(&it.record, now_ms), it.job())));
         found.truncate(limit);
-        Ok(found)
+        Ok(page)
+    }
+
+    /// Returns the [boundary](Self::boundary), and the matching statements on the registry's side of it, newest first.
+    fn recent<'a>(
+        &self,
+        registry: &'a Registry,
+        caller: &'a Caller,
+        filter: &'a StatementFilter,
+        after: Option<JobId>,
+        now_ms: u64,
+    ) -> ((u64, JobId), impl Iterator<Item = &'a Arc<StatementRecord>>) {
+        let boundary = self.boundary(registry);
+        let newer = registry.newer_than(boundary).into_iter();
+        let matching = newer.filter(move |record| {
+            after.is_none_or(|after| record.job < after.0)
+                && caller.sees(&record.user)
+                && filter.matches(record, now_ms)
+        });
+        (boundary, matching)
     }
 
     /// Returns the boundary between the two sources of a list, as an end time and a statement id. Statements that
@@ -99,9 +112,8 @@ impl StatementService {
         written.max(first.unwrap_or((registry.clock_ms() + 1, JobId(0))))
     }
 
-    /// Searches the history. If a statement that was found is also in the registry, returns the registry's record.
-    async fn search(&self, search: Search) -> Result<StatementPage, ServiceError> {
-        let found = self.core.registry.history.search(search).await?;
+    /// Presents a page of the history. If one of its statements is also in the registry, takes the registry's record.
+    fn past_page(&self, found: SearchPage) -> StatementPage {
         let statements = self.core.view(|registry| {
             let of_registry = |record: StatementRecord| {
                 let kept = registry.statement(JobId(record.job));
@@ -109,14 +121,15 @@ impl StatementService {
             };
             found.records.into_iter().map(of_registry).collect()
         });
-        Ok(StatementPage {
+        StatementPage {
             statements,
             next: found.next,
-        })
+            is_partial: found.is_partial,
+        }
     }
 
     /// Sums up the ended statements that match the filter, for each user. Returns at most `limit` users, those with
-    /// the longest total run time first.
+    /// the longest total run time first. Stops at a time limit; `after` continues from there.
     ///
     /// # Errors
     /// When there is no leader, or the history cannot be read.
@@ -124,10 +137,12 @@ impl StatementService {
         &self,
         caller: &Caller,
         filter: &StatementFilter,
+        after: Option<JobId>,
         limit: usize,
-    ) -> Result<Vec<RunTime>, ServiceError> {
+    ) -> Result<RunTimes, ServiceError> {
         self.core.catch_up(caller).await?;
-        let search = search_of(caller, filter, limit, self.core.now_ms());
+        let mut search = search_of(caller, filter, after, None, limit, self.core.now_ms());
+        search.time_limit = Some(TIME_LIMIT);
         Ok(self.core.registry.history.run_times(search).await?)
     }
 
@@ -238,6 +253,7 @@ impl StatementService {
         let last = statements.last().map(StatementSnapshot::job);
         StatementPage {
             next: last.filter(|_| more),
+            is_partial: false,
             statements,
         }
     }
@@ -252,15 +268,13 @@ impl StatementPage {
         let mut statements = self.statements;
         statements.extend(other.statements);
         statements.sort_by_key(|statement| std::cmp::Reverse(statement.job()));
-        let n_all = statements.len();
         statements.retain(|statement| end.is_none_or(|end| statement.job() >= end));
+        let is_full = statements.len() > limit;
         statements.truncate(limit);
-        let is_cut = end.is_some() || statements.len() < n_all;
+        let last = statements.last().map(StatementSnapshot::job);
         Self {
-            next: statements
-                .last()
-                .map(StatementSnapshot::job)
-                .filter(|_| is_cut),
+            next: last.filter(|_| is_full).or(end),
+            is_partial: other.is_partial && statements.len() < limit,
             statements,
         }
     }
@@ -306,15 +320,22 @@ fn past(record: StatementRecord) -> StatementSnapshot {
     }
 }
 
-/// A search among the statements that the caller may see, newest first.
-fn search_of(caller: &Caller, filter: &StatementFilter, limit: usize, now_ms: u64) -> Search {
+/// A search among the statements that the caller may see. Only a search for a text has a time limit.
+fn search_of(
+    caller: &Caller,
+    filter: &StatementFilter,
+    before: Option<JobId>,
+    ended_before: Option<(u64, JobId)>,
+    limit: usize,
+    now_ms: u64,
+) -> Search {
     Search {
         filter: filter.clone(),
         owner: caller.sees_only().map(ToString::to_string),
-        before: None,
-        ended_before: None,
+        before,
+        ended_before,
         limit,
-        longest_first: false,
+        time_limit: (!filter.text.is_empty()).then_some(TIME_LIMIT),
         now_ms,
     }
 }

@@ -74,8 +74,8 @@ impl StatementService {
         if statement.started_at_ms == 0 {
             return Err(unknown("it did not run"));
         }
-        let forgotten = "Spark no longer has it. Spark forgets old plans, and all of them when it restarts. Libra \
-                         keeps those of statements that ran for 1 s or longer";
+        let forgotten = "Spark no longer has it. Spark discards old plans, and loses all plans when it restarts. Libra \
+            keeps the plans of statements that ran for 1 s or longer";
         let address = self.core.options.servers.of_session(&statement.server);
         let Ok(Some(address)) = address else {
             return Err(unknown(forgotten));

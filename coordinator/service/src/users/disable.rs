@@ -35,7 +35,7 @@ impl UserService {
         // After a typing error, the administrator must not believe that the user is out.
         if !is_known && !force && work == UserWork::default() {
             let message = format!(
-                "Libra knows no user `{name}`. The option `force` disables a user who has never connected"
+                "Libra knows no user `{name}`. Use the option `force` to disable a user who has never connected"
             );
             return Err(ServiceError::new(ErrorCode::UserNotFound, message));
         }
@@ -43,14 +43,15 @@ impl UserService {
         outcome.stopped = outcome.changed.then_some(work);
         if !self.rights.admins_among(&[name.to_owned()]).is_empty() {
             outcome.warnings.push(format!(
-                "The views of {name} still have an administrator's rights. Hand them over before the user loses the \
-                 token or group that gives this role: libra admin users hand-over {name} --to USER"
+                "Views owned by {name} still run with an administrator's rights. Transfer them before you remove the \
+                 user's administrator token or group: libra admin users hand-over {name} --to USER"
             ));
         }
         if !self.auth.requires_authentication() {
-            outcome
-                .warnings
-                .push("Authentication is off, so anybody can work under another name.".to_owned());
+            outcome.warnings.push(
+                "Authentication is off, so this user can still connect under another name."
+                    .to_owned(),
+            );
         }
         Ok(outcome)
     }

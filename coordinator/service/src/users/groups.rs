@@ -130,7 +130,8 @@ impl UserService {
         if own.is_some_and(|own| {
             self.core.view(|it| self.auth.present_role(it, own, group)) != Role::Admin
         }) {
-            let message = format!("without the group `{group}` you would not be an administrator");
+            let message =
+                format!("you cannot leave `{group}`: you would lose the administrator role");
             return Err(ServiceError::new(ErrorCode::OwnAccount, message));
         }
         let external = self.core.view(|it| external_members(it, &change));
@@ -239,9 +240,19 @@ impl UserService {
     fn where_to_remove(&self, source: GroupSource) -> String {
         let security = &self.core.options.config.security;
         match source {
-            GroupSource::IdentityProvider => format!("a group of the identity provider {}: remove the user there", security.jwt.issuer),
-            GroupSource::Ldap => format!("a group in LDAP: remove the user at {}, below {}", security.ldap.url, security.ldap.group_base),
-            GroupSource::Certificate => "an organization (O) in the user's certificate: issue one without it. The old one is valid until it expires".to_owned(),
+            GroupSource::IdentityProvider => format!(
+                "a group of the identity provider {}: remove the user there",
+                security.jwt.issuer
+            ),
+            GroupSource::Ldap => format!(
+                "a group in LDAP: remove the user at {} (base DN {})",
+                security.ldap.url, security.ldap.group_base
+            ),
+            GroupSource::Certificate => {
+                "an organization (O) in the user's certificate: issue a certificate without \
+                this organization. The old certificate is valid until it expires"
+                    .to_owned()
+            }
             GroupSource::Unspecified => "an external group".to_owned(),
         }
     }

@@ -115,7 +115,8 @@ impl UserService {
         }
         let others: Vec<_> = all.into_iter().filter(|it| it != id).collect();
         if others.is_empty() {
-            let message = format!("without the token `{id}` nobody could administer the cluster");
+            let message =
+                format!("cannot revoke `{id}`: without it nobody could administer the cluster");
             return Err(ServiceError::new(ErrorCode::LastAdmin, message));
         }
         Ok(others)

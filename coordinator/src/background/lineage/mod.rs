@@ -105,7 +105,7 @@ impl Sender {
             Proposed::Applied(_) => (has_moved || has_sent) && self.has_backlog(),
             // The next note starts at the position that the registry has then.
             failed => {
-                tracing::debug!(?failed, "the position of lineage is not recorded yet");
+                tracing::debug!(?failed, "cannot record the lineage export position yet");
                 false
             }
         }
@@ -162,8 +162,8 @@ impl Sender {
             let node = it.node_id;
             let runs = lineage_runs_of(&self.peers, node, first).await;
             runs.map_err(|error| {
-                tracing::debug!(%node, error, "cannot read the runs of another node");
-                format!("node {node} does not answer, and may have runs that the leader lacks")
+                tracing::debug!(%node, error, "cannot read the lineage runs of another node");
+                format!("node {node} does not answer, and may have lineage that the leader does not have")
             })
         });
         join_all(calls).await

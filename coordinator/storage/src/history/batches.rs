@@ -87,7 +87,7 @@ pub async fn record_batches(raft: Handle, history: History) {
         if let Some(last) = ended.last() {
             let next = (last.completed_at_ms, BatchId(last.batch + 1));
             if let Err(error) = history.write_batches(ended).await {
-                tracing::warn!(%error, "ended batches are not in the history yet");
+                tracing::warn!(%error, "cannot write ended batches to the history yet");
                 sleep(RETRY_PAUSE).await;
                 continue;
             }

@@ -22,7 +22,9 @@ use prost::Message;
 use thiserror::Error;
 use tokio::time::sleep;
 
+use super::blocks::{self, IDS_PER_BLOCK};
 use super::lineage;
+use super::retention::Retention;
 use super::store::{History, HistoryError, decode};
 use super::sums;
 use crate::peer::{PeerError, Peers, next_within};
@@ -32,8 +34,6 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum age of the statements that two nodes compare. The nodes may not have written newer statements to their
 /// history yet.
 const MIN_AGE_MS: u64 = 10_000;
-/// Number of ids in a block.
-const IDS_PER_BLOCK: u64 = 4_096;
 /// Maximum number of statements that are read or written in one transaction.
 const MAX_BATCH: usize = 200;
 const MAX_BATCH_BYTES: usize = 1 << 20;
@@ -68,19 +68,15 @@ pub async fn exchange(
             let ended_ms = statement.into_iter().chain(registry.first_ended_batch());
             ended_ms.min().unwrap_or(now_ms)
         });
-        let hits_kept_from_ms = raft.view(|it| it.first_ended_hit()).unwrap_or(now_ms);
-        let unsent_after = raft.view(|it| lineage::kept_after(it.lineage(), kept.statements));
-        if let Err(error) = history
-            .trim(
-                since_ms,
-                kept.statements,
-                kept_from_ms,
-                hits_kept_from_ms,
-                unsent_after,
-            )
-            .await
-        {
-            tracing::warn!(%error, "old statements are not removed from the history");
+        let retention = Retention {
+            since_ms,
+            max: kept.statements,
+            kept_from_ms,
+            hits_kept_from_ms: raft.view(|it| it.first_ended_hit()).unwrap_or(now_ms),
+            lineage_kept_after: raft.view(|it| lineage::kept_after(it.lineage(), kept.statements)),
+        };
+        if let Err(error) = history.trim(retention).await {
+            tracing::warn!(%error, "cannot remove old statements from the history");
         }
         for node in peers.others() {
             let from_node = node.node_id;
@@ -110,8 +106,9 @@ async fn fetch(
     mut request: ReadHistoryRequest,
     max: u32,
 ) -> Result<usize, ExchangeError> {
-    request.first_job = history.oldest_if_full(false, max).await?;
-    request.first_hit = history.oldest_if_full(true, max).await?;
+    // A full history needs no older statements.
+    request.first_job = history.oldest_in_quota(false, max).await?;
+    request.first_hit = history.oldest_in_quota(true, max).await?;
     let request = history.summarize(request).await?;
     let mut incoming = peers.read_history(node, request).await?;
     let (mut batch, mut n_added) = (Vec::new(), 0);
@@ -156,6 +153,34 @@ impl Table {
             } => format!("job >= iif(is_hit, {first_hit}, {first_job})"),
             Self::Batches => "true".to_owned(),
         }
+    }
+
+    /// The query for the number, the count and the checksum of each block, in the period from `?1` to `?2`.
+    fn summaries(self) -> String {
+        let in_period = "ended_ms >= ?1 AND ended_ms < ?2";
+        let Self::Statements {
+            first_job,
+            first_hit,
+        } = self
+        else {
+            return format!(
+                "SELECT batch / {IDS_PER_BLOCK}, count(*), sum(batch % {IDS_PER_BLOCK}) FROM batches WHERE {in_period} GROUP BY 1"
+            );
+        };
+        // Only the statements of the blocks at the edges are read. Without the `+`, SQLite would build an index on `is_hit`.
+        format!(
+            "WITH overlapping AS MATERIALIZED (
+                SELECT number, is_hit, statements, checksum, number * {IDS_PER_BLOCK} AS start,
+                    iif(is_hit, {first_hit}, {first_job}) AS first, first_ended_ms >= ?1 AND last_ended_ms < ?2 AS is_in_period
+                FROM blocks WHERE last_ended_ms >= ?1 AND first_ended_ms < ?2)
+             SELECT number, sum(statements), sum(checksum) FROM (
+                SELECT number, statements, checksum FROM overlapping WHERE is_in_period AND start >= first
+                UNION ALL
+                SELECT number, 1, job - start FROM overlapping CROSS JOIN statements s ON +s.is_hit = overlapping.is_hit
+                WHERE NOT (is_in_period AND start >= first) AND job >= max(start, first) AND job < start + {IDS_PER_BLOCK}
+                    AND {in_period})
+             GROUP BY number"
+        )
     }
 }
 
@@ -207,7 +232,7 @@ fn differing(
     let theirs: BTreeMap<_, _> = theirs.into_iter().map(|it| (it.number, it)).collect();
     ours.into_iter()
         .filter(move |it| theirs.get(&it.number) != Some(it))
-        .map(|it| it.number * IDS_PER_BLOCK..(it.number + 1) * IDS_PER_BLOCK)
+        .map(|it| blocks::ids(it.number))
 }
 
 impl History {
@@ -304,28 +329,15 @@ impl History {
             .await
     }
 
-    /// Returns the id of the oldest statement if the history has at least `max` statements, else 0. A full history
-    /// needs no older statements. Hits of shortcuts are counted apart.
-    async fn oldest_if_full(&self, is_hit: bool, max: u32) -> Result<u64, HistoryError> {
-        self.read(move |connection| {
-            let sql = "SELECT iif(count(*) >= ?1, min(job), 0) FROM statements WHERE is_hit = ?2";
-            Ok(connection.query_row(sql, (max, is_hit), |row| row.get(0))?)
-        })
-        .await
-    }
-
     /// Fills in what this history has in the period of the request.
     pub(super) async fn summarize(
         &self,
         request: ReadHistoryRequest,
     ) -> Result<ReadHistoryRequest, HistoryError> {
         self.read(move |connection| {
-            let blocks = |table: &str, condition: String| -> rusqlite::Result<Vec<HistoryBlock>> {
-                let mut query = connection.prepare_cached(&format!(
-                    "SELECT rowid / ?1, count(*), sum(rowid % ?1) FROM {table}
-                     WHERE {condition} AND ended_ms >= ?2 AND ended_ms < ?3 GROUP BY 1"
-                ))?;
-                let bounds = [IDS_PER_BLOCK, request.since_ms, request.until_ms];
+            let blocks = |table: Table| -> rusqlite::Result<Vec<HistoryBlock>> {
+                let mut query = connection.prepare(&table.summaries())?;
+                let bounds = [request.since_ms, request.until_ms];
                 let blocks = query.query_map(bounds, |row| {
                     let (number, statements, sum) = row.try_into()?;
                     Ok(HistoryBlock {
@@ -337,8 +349,8 @@ impl History {
                 blocks.collect()
             };
             Ok(ReadHistoryRequest {
-                blocks: blocks("statements", Table::statements_of(&request).condition())?,
-                batch_blocks: blocks("batches", Table::Batches.condition())?,
+                blocks: blocks(Table::statements_of(&request))?,
+                batch_blocks: blocks(Table::Batches)?,
                 counted_days: sums::final_days(connection)?,
                 ..request
             })

@@ -1,16 +1,19 @@
 //! What the history derives from its records, so that no search has to read them all: the statements of each tag and
-//! table, the users of each table, and the [`load`].
+//! table, the users of each table, the [`blocks`], and the [`load`].
 //!
 //! **Invariant:** the index covers exactly the statements of the history, because one transaction changes both.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::StatementRecord;
 use libra_proto::types::JobId;
 use rusqlite::{Connection, params};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::blocks::{self, BlockValue, IDS_PER_BLOCK};
 use super::load::{self, Loads};
 
-/// `statements_by_user` has all columns that the sums by user need, so those sort nothing.
+/// With the further columns of `statements_by_user`, a search skips most statements of a user without reading the table.
 pub(super) const TABLES: &str = "
     CREATE INDEX statements_by_user ON statements (user, job, ran_ms, state, submitted_ms, pool);
     CREATE TABLE labels (label INTEGER NOT NULL, job INTEGER NOT NULL, PRIMARY KEY (label, job)) WITHOUT ROWID;
@@ -57,10 +60,12 @@ fn tables(record: &StatementRecord) -> impl Iterator<Item = (&String, bool)> {
     reads.chain(record.writes.iter().map(|name| (name, true)))
 }
 
-/// Changes the index within one transaction. Call [`IndexWriter::finish`] before the commit.
+/// Changes the index within one transaction. After [`IndexWriter::add`], call [`IndexWriter::finish`] before the commit.
 pub(super) struct IndexWriter<'a> {
     connection: &'a Connection,
     loads: Loads,
+    /// The changed blocks, with the keys of their new statements.
+    blocks: BTreeMap<u64, BTreeSet<i64>>,
 }
 
 impl<'a> IndexWriter<'a> {
@@ -68,11 +73,19 @@ impl<'a> IndexWriter<'a> {
         Self {
             connection,
             loads: Loads::new(),
+            blocks: BTreeMap::new(),
         }
     }
 
     pub(super) fn add(&mut self, record: &StatementRecord) -> rusqlite::Result<()> {
         load::count(&mut self.loads, record);
+        let values = [
+            BlockValue::Session(&record.session_id),
+            BlockValue::Pool(&record.pool),
+            BlockValue::State(record.state),
+        ];
+        let keys = self.blocks.entry(record.job / IDS_PER_BLOCK).or_default();
+        keys.extend(values.map(BlockValue::key));
         self.add_names(record)
     }
 
@@ -119,6 +132,9 @@ impl<'a> IndexWriter<'a> {
     }
 
     pub(super) fn finish(self) -> rusqlite::Result<()> {
+        for (number, keys) in self.blocks {
+            blocks::summarize(self.connection, number, keys)?;
+        }
         load::write(self.connection, &self.loads)
     }
 }

@@ -10,6 +10,7 @@
 
 mod batch_table;
 mod batches;
+mod blocks;
 mod exchange;
 mod filter;
 mod index;
@@ -17,14 +18,16 @@ mod lineage;
 mod load;
 mod profiles;
 mod record;
+mod retention;
+mod scan;
 mod search;
 mod store;
 mod sums;
 #[cfg(test)]
 mod tests;
 
-pub use search::PAGE_CODE_BYTES;
-pub use search::{RunTime, Search, SearchPage};
+pub use scan::{Search, TIME_LIMIT};
+pub use search::{PAGE_CODE_BYTES, RunTime, RunTimes, SearchPage};
 pub use store::decode;
 pub use store::{History, HistoryError};
 pub use sums::{DailyCoreTimes, NamedUsage, UsageBy, UsageReport};

@@ -38,7 +38,7 @@ pub async fn record(raft: Handle, history: History) {
             let newest = ended.iter().filter(|it| it.completed_at_ms == until_ms);
             let newest: Vec<_> = newest.map(|it| JobId(it.job)).collect();
             if let Err(error) = history.write(ended).await {
-                tracing::warn!(%error, "ended statements are not in the history yet");
+                tracing::warn!(%error, "cannot write ended statements to the history yet");
                 sleep(RETRY_PAUSE).await;
                 continue;
             }
@@ -73,7 +73,7 @@ pub async fn record_usage(raft: Handle, history: History) {
         if let Some(last) = statements.last() {
             let next = (last.usage_at_ms, JobId(last.job + 1));
             if let Err(error) = history.write(statements).await {
-                tracing::warn!(%error, "the usage of statements is not in the history yet");
+                tracing::warn!(%error, "cannot write statement usage to the history yet");
                 sleep(RETRY_PAUSE).await;
             } else {
                 from = next;
@@ -106,7 +106,7 @@ pub async fn record_streams(raft: Handle, history: History) {
         if !running.is_empty()
             && let Err(error) = history.count_running(running).await
         {
-            tracing::warn!(%error, "the usage of streaming queries is not in the history yet");
+            tracing::warn!(%error, "cannot write streaming query usage to the history yet");
         }
         sleep(STREAMS_PAUSE).await;
         if !changes.changed().await {

@@ -9,24 +9,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use libra_proto::admin::FullHistory;
 use libra_proto::registry::{Shortcut, StatementRecord};
 use libra_proto::secrets;
 use libra_proto::types::JobId;
 use parking_lot::Mutex;
 use prost::Message;
-use rusqlite::{Connection, OptionalExtension, Transaction, params};
+use rusqlite::{Connection, Transaction, params};
 use thiserror::Error;
 
 use super::index::{self, IndexWriter};
 use super::sums::{Additions, Work};
-use super::{batch_table, load, sums};
+use super::{batch_table, blocks, load, sums};
 use crate::{Disk, Threads};
 
 /// Maximum number of concurrent reads.
 const MAX_CONCURRENT_READS: usize = 4;
 /// How long an operation waits while another connection has locked the database.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
-const VERSION: i64 = 5;
+const VERSION: i64 = 6;
 
 /// SQL that creates the tables. The rows of `statements` are small, so reading a million of them takes only about 50
 /// ms. `trigrams` is a view of the text index, and stores nothing.
@@ -70,6 +71,7 @@ struct Inner {
     writer: Mutex<Connection>,
     idle: Mutex<Vec<Connection>>,
     written: Mutex<Written>,
+    full: Mutex<Option<FullHistory>>,
 }
 
 /// Describes which of the registry's ended statements are already in the history's file.
@@ -105,6 +107,7 @@ impl History {
                 writer: Mutex::new(writer),
                 idle: Mutex::default(),
                 written: Mutex::default(),
+                full: Mutex::default(),
             }),
         })
     }
@@ -125,6 +128,15 @@ impl History {
 
     pub(super) fn set_written(&self, written: Written) {
         *self.inner.written.lock() = written;
+    }
+
+    /// Returns how far back the history reaches, if it had its maximum number of statements at the last removal.
+    pub fn full(&self) -> Option<FullHistory> {
+        *self.inner.full.lock()
+    }
+
+    pub(super) fn set_full(&self, full: Option<FullHistory>) {
+        *self.inner.full.lock() = full;
     }
 
     /// Adds ended statements, unless the history has them already. Returns the number of added statements. If the
@@ -161,38 +173,6 @@ impl History {
                 additions.count(transaction, *work, record, 0)?;
             }
             Ok(additions.write(transaction)?)
-        })
-        .await
-    }
-
-    /// Removes statements that ended before `before_ms`, and the oldest statements if there are more than `max`. Keeps
-    /// all that ended at `kept_from_ms` or later. Hits of shortcuts are counted apart, and kept from `hits_kept_from_ms`.
-    /// Statements with a lineage number above `lineage_kept_after` stay although there are more than `max`.
-    ///
-    /// # Errors
-    /// When the history's file cannot be written.
-    pub(super) async fn trim(
-        &self,
-        before_ms: u64,
-        max: u32,
-        kept_from_ms: u64,
-        hits_kept_from_ms: u64,
-        lineage_kept_after: u64,
-    ) -> Result<(), HistoryError> {
-        self.change(move |transaction| {
-            for (is_hit, from_ms) in [(false, kept_from_ms), (true, hits_kept_from_ms)] {
-                trim_statements(
-                    transaction,
-                    is_hit,
-                    max,
-                    before_ms,
-                    from_ms,
-                    lineage_kept_after,
-                )?;
-            }
-            load::trim(transaction)?;
-            batch_table::trim(transaction, before_ms, kept_from_ms)?;
-            Ok(sums::trim(transaction)?)
         })
         .await
     }
@@ -235,46 +215,6 @@ impl History {
         });
         changing.await?
     }
-}
-
-fn trim_statements(
-    transaction: &Transaction<'_>,
-    is_hit: bool,
-    max: u32,
-    before_ms: u64,
-    kept_from_ms: u64,
-    lineage_kept_after: u64,
-) -> Result<(), HistoryError> {
-    let beyond = "SELECT job FROM statements WHERE is_hit = ?2 ORDER BY job DESC LIMIT 1 OFFSET ?1";
-    let beyond = transaction.query_row(beyond, params![max, is_hit], |row| row.get::<_, u64>(0));
-    let beyond = beyond.optional()?.map_or(-1, u64::cast_signed);
-    let old = "SELECT job FROM statements
-        WHERE (job <= ?1 AND lineage <= ?5 OR ended_ms < ?2) AND ended_ms < ?3 AND is_hit = ?4";
-    let bounds = params![beyond, before_ms, kept_from_ms, is_hit, lineage_kept_after];
-    if !transaction.prepare(old)?.exists(bounds)? {
-        return Ok(());
-    }
-    let index = IndexWriter::new(transaction);
-    let mut records =
-        transaction.prepare(&format!("SELECT record FROM records WHERE job IN ({old})"))?;
-    // A damaged record must not keep the history from shrinking.
-    for record in records.query_and_then(bounds, record_of)?.flatten() {
-        index.remove_names(&record)?;
-    }
-    index.finish()?;
-    let delete = format!("DELETE FROM counted_totals WHERE NOT is_batch AND id IN ({old})");
-    transaction.execute(&delete, bounds)?;
-    for (table, key) in [
-        ("texts", "rowid"),
-        ("records", "job"),
-        ("statements", "job"),
-    ] {
-        transaction.execute(
-            &format!("DELETE FROM {table} WHERE {key} IN ({old})"),
-            bounds,
-        )?;
-    }
-    Ok(())
 }
 
 pub fn decode(record: &[u8]) -> Result<StatementRecord, HistoryError> {
@@ -336,6 +276,7 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
                 TABLES,
                 &sums::tables(),
                 batch_table::TABLES,
+                blocks::TABLES,
                 index::TABLES,
                 load::TABLES,
             ]
@@ -353,6 +294,8 @@ fn open(path: &Path) -> Result<Connection, HistoryError> {
 fn connect(path: &Path) -> Result<Connection, HistoryError> {
     let connection = Connection::open(path)?;
     connection.busy_timeout(BUSY_TIMEOUT)?;
+    // Searches and writes use more than the 16 prepared statements of the default.
+    connection.set_prepared_statement_cache_capacity(64);
     // With this setting, a power failure can lose the last transactions. The registry still has their statements.
     connection.pragma_update(None, "synchronous", "normal")?;
     Ok(connection)
@@ -407,7 +350,11 @@ fn insert(
     add.execute(params![statement.job, record.encode_to_vec()])?;
     let description = record.description.as_deref().unwrap_or_default();
     // With the last two characters, each letter of the text begins a trigram. Short searches rely on that.
-    let text = format!("{}\n{description}\n\n", record.code);
+    let text = format!(
+        "{}{}\n{description}\n\n",
+        blocks::span_mark(record.job),
+        record.code
+    );
     let mut add = transaction.prepare_cached("INSERT INTO texts (rowid, text) VALUES (?1, ?2)")?;
     add.execute(params![statement.job, text])?;
     Ok(true)

@@ -9,7 +9,8 @@
 //!
 //! **Invariant:** a statement counts once. Therefore, sums that were copied from another node are never increased.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::LazyLock;
 
@@ -17,8 +18,8 @@ use libra_proto::peer::CountedDay;
 use libra_proto::registry::{RunningTotal, StatementRecord, Usage, UsageDay, UsageSum};
 use libra_proto::types::PARENT_TAG;
 use prost::Message as _;
-use rusqlite::types::FromSqlError;
-use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
+use rusqlite::types::{FromSqlError, Value};
+use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params, params_from_iter};
 
 pub(super) const DAY_MS: u64 = 24 * 3_600_000;
 /// 13 months.
@@ -53,7 +54,8 @@ fn for_columns(item: fn(&str) -> String) -> String {
     format!("{}, {}", item("statements"), amounts.join(", "))
 }
 
-/// SQL that creates the tables.
+/// SQL that creates the tables. `usage_totals` adds up `usage_sums` for each user, pool and tag, so that a report on all
+/// users reads few rows.
 pub(super) fn tables() -> String {
     let columns = for_columns(|it| format!("{it} INTEGER NOT NULL"));
     format!(
@@ -63,7 +65,10 @@ pub(super) fn tables() -> String {
             is_batch INTEGER NOT NULL, id INTEGER NOT NULL, usage BLOB NOT NULL, PRIMARY KEY (is_batch, id));
         CREATE TABLE usage_sums (
             day INTEGER NOT NULL, user TEXT NOT NULL, pool TEXT NOT NULL, tag TEXT NOT NULL, {columns},
-            PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;"
+            PRIMARY KEY (day, user, pool, tag)) WITHOUT ROWID;
+        CREATE TABLE usage_totals (
+            day INTEGER NOT NULL, kind INTEGER NOT NULL, name TEXT NOT NULL, {columns},
+            PRIMARY KEY (day, kind, name)) WITHOUT ROWID;"
     )
 }
 
@@ -79,18 +84,27 @@ static ADD: LazyLock<String> = LazyLock::new(|| {
     )
 });
 
+static ADD_TO_TOTAL: LazyLock<String> = LazyLock::new(|| {
+    let values = for_columns(|_| "?".to_owned());
+    let additions = for_columns(|it| format!("{it} = min({it} + excluded.{it}, {MAX_AMOUNT})"));
+    format!(
+        "INSERT INTO usage_totals VALUES (?, ?, ?, {values}) ON CONFLICT DO UPDATE SET {additions}"
+    )
+});
+
 /// The columns for [`sum_of`].
 fn sum_columns() -> String {
-    for_columns(|it| format!("sum({it})"))
+    for_columns(str::to_owned)
 }
 
 /// What each sum of a report belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UsageBy {
-    User,
-    Pool,
+    // The history's file has these numbers.
+    User = 0,
+    Pool = 1,
     /// A statement counts for each of its tags.
-    Tag,
+    Tag = 2,
 }
 
 /// Selects the usage of statements.
@@ -123,13 +137,34 @@ impl NamedUsage {
 pub type DailyCoreTimes = BTreeMap<u64, Vec<u64>>;
 
 impl UsageReport {
-    /// The column with the names of the sums, and the condition for their rows.
-    fn name_and_rows(&self) -> (&'static str, &'static str) {
-        match self.by {
-            UsageBy::User => ("user", "tag = ''"),
-            UsageBy::Pool => ("pool", "tag = ''"),
-            UsageBy::Tag => ("tag", "tag != ''"),
+    /// Calls `visit` with each selected row and its name. A row begins with `columns`.
+    fn for_each_row(
+        &self,
+        connection: &Connection,
+        columns: &str,
+        mut visit: impl FnMut(&str, &Row<'_>) -> rusqlite::Result<()>,
+    ) -> rusqlite::Result<()> {
+        let rows = match (&self.user, self.by) {
+            (None, _) => "name FROM usage_totals WHERE kind = ?3",
+            (Some(_), UsageBy::User) => "user FROM usage_sums WHERE user = ?3 AND tag = ''",
+            (Some(_), UsageBy::Pool) => "pool FROM usage_sums WHERE user = ?3 AND tag = ''",
+            (Some(_), UsageBy::Tag) => "tag FROM usage_sums WHERE user = ?3 AND tag != ''",
+        };
+        // With a range of days in place of a list, SQLite would not use the second column of the key.
+        let mut query = connection.prepare_cached(&format!(
+            "SELECT {columns}, {rows} AND day IN (SELECT day FROM counted_days WHERE day >= ?1 AND day < ?2)"
+        ))?;
+        let name_column = query.column_count() - 1;
+        let whose = self
+            .user
+            .clone()
+            .map_or(Value::from(self.by as u8), Value::from);
+        let Range { start, end } = self.period_ms;
+        let mut rows = query.query((start / DAY_MS, end.div_ceil(DAY_MS), whose))?;
+        while let Some(row) = rows.next()? {
+            visit(row.get_ref(name_column)?.as_str()?, row)?;
         }
+        Ok(())
     }
 
     pub(super) fn by_day(
@@ -137,52 +172,43 @@ impl UsageReport {
         connection: &Connection,
         sets: &[Vec<String>],
     ) -> rusqlite::Result<DailyCoreTimes> {
-        let (name, rows) = self.name_and_rows();
-        let sums = (0..sets.len()).map(|set| {
-            format!("ifnull(sum(core_ms) FILTER (WHERE {name} IN (SELECT value FROM json_each(?4, '$[{set}]'))), 0)")
-        });
-        let mut query = connection.prepare_cached(&format!(
-            "SELECT day, {} FROM usage_sums WHERE day >= ?1 AND day < ?2 AND {rows} AND (?3 IS NULL OR user = ?3) GROUP BY day",
-            sums.collect::<Vec<_>>().join(", ")
-        ))?;
-        let Range { start, end } = self.period_ms;
-        let values = params![
-            start / DAY_MS,
-            end.div_ceil(DAY_MS),
-            self.user,
-            serde_json::json!(sets).to_string()
-        ];
-        let days = query.query_map(values, |row| {
-            let times = (1..=sets.len()).map(|column| row.get::<_, u64>(column));
-            Ok((
-                row.get::<_, u64>(0)? * DAY_MS,
-                times.collect::<Result<_, _>>()?,
-            ))
+        let mut sets_of = HashMap::<&str, BTreeSet<usize>>::new();
+        for (set, names) in sets.iter().enumerate() {
+            for name in names {
+                sets_of.entry(name).or_default().insert(set);
+            }
+        }
+        let mut days = DailyCoreTimes::new();
+        self.for_each_row(connection, "day, core_ms", |name, row| {
+            let times = days.entry(row.get::<_, u64>(0)? * DAY_MS);
+            let times = times.or_insert_with(|| vec![0; sets.len()]);
+            for set in sets_of.get(name).into_iter().flatten() {
+                times[*set] = times[*set].saturating_add(row.get(1)?);
+            }
+            Ok(())
         })?;
-        days.collect()
+        Ok(days)
     }
 
     /// Returns the sums, sorted by core time, longest first.
     pub(super) fn run(&self, connection: &Connection) -> rusqlite::Result<Vec<NamedUsage>> {
-        let (name, rows) = self.name_and_rows();
-        let sums = sum_columns();
-        let sql = format!(
-            "SELECT {sums}, {name} FROM usage_sums
-             WHERE day >= ?1 AND day < ?2 AND {rows} AND (?3 IS NULL OR user = ?3)
-             GROUP BY {name} ORDER BY sum(core_ms) DESC, {name}"
-        );
-        let Range { start, end } = self.period_ms;
-        let bounds = params![start / DAY_MS, end.div_ceil(DAY_MS), self.user];
-        let mut query = connection.prepare_cached(&sql)?;
-        let rows = query.query_map(bounds, |row| {
+        let mut by_name = HashMap::<String, (u64, Usage)>::new();
+        self.for_each_row(connection, &sum_columns(), |name, row| {
             let (statements, usage) = sum_of(row)?;
-            Ok(NamedUsage {
-                name: row.get(name)?,
+            let total = by_name.entry(name.to_owned()).or_default();
+            *total = (total.0 + statements, sum(total.1, usage));
+            Ok(())
+        })?;
+        let sums = by_name
+            .into_iter()
+            .map(|(name, (statements, usage))| NamedUsage {
+                name,
                 statements,
                 usage,
-            })
-        })?;
-        rows.collect()
+            });
+        let mut sums: Vec<_> = sums.collect();
+        sums.sort_by_cached_key(|it| (Reverse(it.usage.core_ms), it.name.clone()));
+        Ok(sums)
     }
 }
 
@@ -312,11 +338,27 @@ fn sum(mut total: Usage, mut more: Usage) -> Usage {
 fn add(transaction: &Transaction<'_>, day: u64, sum: &UsageSum) -> rusqlite::Result<()> {
     let mut usage = sum.usage.unwrap_or_default();
     let amounts = AMOUNTS.map(|(_, field)| *field(&mut usage));
-    let mut values: Vec<&dyn ToSql> = vec![&day, &sum.user, &sum.pool, &sum.tag, &sum.statements];
-    values.extend(amounts.iter().map(|it| it as &dyn ToSql));
-    transaction
-        .prepare_cached(&ADD)?
-        .execute(values.as_slice())?;
+    let add = |sql: &str, key: &[&dyn ToSql]| {
+        let amounts = [&sum.statements].into_iter().chain(&amounts);
+        let values = key
+            .iter()
+            .copied()
+            .chain(amounts.map(|it| it as &dyn ToSql));
+        transaction
+            .prepare_cached(sql)?
+            .execute(params_from_iter(values))
+    };
+    if add(&ADD, &[&day, &sum.user, &sum.pool, &sum.tag])? == 0 {
+        return Ok(());
+    }
+    let totals: &[_] = if sum.tag.is_empty() {
+        &[(UsageBy::User, &sum.user), (UsageBy::Pool, &sum.pool)]
+    } else {
+        &[(UsageBy::Tag, &sum.tag)]
+    };
+    for (by, name) in totals {
+        add(&ADD_TO_TOTAL, &[&day, &(*by as u8), name])?;
+    }
     Ok(())
 }
 
@@ -339,9 +381,7 @@ pub(super) fn final_days(connection: &Connection) -> rusqlite::Result<Vec<Counte
 
 pub(super) fn day(connection: &Connection, day: u64) -> rusqlite::Result<UsageDay> {
     let sums = sum_columns();
-    let sql = format!(
-        "SELECT {sums}, user, pool, tag FROM usage_sums WHERE day = ?1 GROUP BY user, pool, tag"
-    );
+    let sql = format!("SELECT {sums}, user, pool, tag FROM usage_sums WHERE day = ?1");
     let mut query = connection.prepare_cached(&sql)?;
     let sums = query.query_map([day], |row| {
         let (statements, usage) = sum_of(row)?;
@@ -377,7 +417,9 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
     if ours.is_some_and(|ours| ours >= theirs) {
         return Ok(());
     }
-    transaction.execute("DELETE FROM usage_sums WHERE day = ?1", [day])?;
+    for table in ["usage_sums", "usage_totals"] {
+        transaction.execute(&format!("DELETE FROM {table} WHERE day = ?1"), [day])?;
+    }
     transaction.execute(
         "INSERT OR REPLACE INTO counted_days VALUES (?1, ?2, ?3, TRUE)",
         [day, theirs.0, theirs.1],
@@ -391,7 +433,7 @@ pub(super) fn copy_day(transaction: &Transaction<'_>, copy: &UsageDay) -> rusqli
 /// Removes the sums that are more than 13 months older than the last statement.
 pub(super) fn trim(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
     let first = "SELECT max(day) - ?1 FROM counted_days";
-    for table in ["usage_sums", "counted_days"] {
+    for table in ["usage_sums", "usage_totals", "counted_days"] {
         let delete = format!("DELETE FROM {table} WHERE day < ({first})");
         transaction.execute(&delete, [DAYS_KEPT])?;
     }

@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::time::Duration;
 
 use libra_api::Profile;
 use libra_proto::peer::ReadHistoryRequest;
@@ -9,6 +10,7 @@ use libra_proto::types::{BatchId, JobId};
 use tempfile::TempDir;
 
 use super::filter::StatementFilter;
+use super::retention::Retention;
 use super::store::decode;
 use super::sums::{DAY_MS, Work};
 use super::{
@@ -63,6 +65,16 @@ impl TestHistory {
         let mut filter = StatementFilter::default();
         change(&mut filter);
         jobs(&self.search(filter, None, 100).await)
+    }
+}
+
+fn retention(since_ms: u64, max: u32) -> Retention {
+    Retention {
+        since_ms,
+        max,
+        kept_from_ms: u64::MAX >> 1,
+        hits_kept_from_ms: u64::MAX >> 1,
+        lineage_kept_after: 0,
     }
 }
 
@@ -122,7 +134,7 @@ async fn statements_are_found_by_all_that_a_filter_has() {
 
 #[tokio::test]
 async fn a_search_for_one_or_two_letters_reads_only_statements_that_have_them() {
-    let all = (1..=2_100).map(|job| {
+    let all = (1..=4_200).map(|job| {
         let code = ["SELECT 'Qx\"'", "SELECT '5 µs', z"].get(job as usize - 1);
         let mut statement = statement(job, "ann", code.unwrap_or(&"SELECT 1"));
         statement.description = (job == 3).then(|| "Ü".to_owned());
@@ -163,6 +175,7 @@ async fn pages_follow_each_other_without_a_gap() {
     });
     let kept = TestHistory::with(all).await;
     for (text, expected) in [
+        ("ra\0re", vec![]),
         ("rare", vec![4_007, 3_007, 2_007, 1_007, 7]),
         ("select", (1..=5_000).rev().collect()),
     ] {
@@ -189,15 +202,12 @@ async fn what_is_written_twice_is_there_once_and_what_is_old_goes() {
     let again = vec![Arc::new(statement(9, "eve", "SELECT 2"))];
     assert_eq!(kept.history.write(again).await.unwrap(), 0);
     assert!(kept.jobs(|f| f.user = Some("eve".into())).await.is_empty());
-    kept.history
-        .trim(4 * HOUR, 100, u64::MAX >> 1, 0, 0)
-        .await
-        .unwrap();
+    kept.history.trim(retention(4 * HOUR, 100)).await.unwrap();
     assert_eq!(
         kept.jobs(|f| f.text = "select".into()).await,
         [9, 8, 7, 6, 5, 4]
     );
-    kept.history.trim(0, 2, u64::MAX >> 1, 0, 0).await.unwrap();
+    kept.history.trim(retention(0, 2)).await.unwrap();
     assert_eq!(kept.jobs(|f| f.text = "select".into()).await, [9, 8]);
     assert!(kept.history.find(JobId(7)).await.unwrap().is_none());
 }
@@ -213,7 +223,7 @@ async fn run_times_add_up_for_each_user() {
         now_ms: 100 * HOUR,
         ..Search::default()
     };
-    let run_times = kept.history.run_times(search).await.unwrap();
+    let run_times = kept.history.run_times(search).await.unwrap().users;
     let of = |n: usize| {
         let it = &run_times[n];
         (it.user.as_str(), it.statements, it.failed, it.ran_ms)
@@ -285,11 +295,7 @@ async fn batches_are_found_without_their_secrets_and_sent_to_other_nodes() {
     let known = (1..5).map(BatchId).collect();
     let known = empty.history.known_batches(known).await.unwrap();
     assert_eq!(known, [1, 2, 3].map(BatchId));
-    whole
-        .history
-        .trim(2 * HOUR, 9, u64::MAX >> 1, 0, 0)
-        .await
-        .unwrap();
+    whole.history.trim(retention(2 * HOUR, 9)).await.unwrap();
     assert_eq!(whole.history.find_batch(BatchId(1)).await.unwrap(), None);
 }
 
@@ -379,7 +385,7 @@ async fn each_statement_counts_once_for_its_user_its_pool_and_each_tag() {
 async fn a_new_disk_gets_the_sums_of_statements_that_are_gone() {
     let all = (1..=6).map(|day| consumed(day, day, day, &["a"]));
     let old = TestHistory::with(all).await;
-    old.history.trim(0, 2, u64::MAX >> 1, 0, 0).await.unwrap();
+    old.history.trim(retention(0, 2)).await.unwrap();
     let second_of_day = consumed(7, 4, 40, &[]);
     let new = TestHistory::with([second_of_day.clone()]).await;
     old.write([second_of_day]).await;
@@ -413,10 +419,7 @@ async fn a_user_cannot_fill_the_disk_with_tags() {
 #[tokio::test]
 async fn sums_are_kept_for_13_months() {
     let kept = TestHistory::with([1, 2, 399].map(|day| consumed(day, day, 1, &[]))).await;
-    kept.history
-        .trim(0, 100, u64::MAX >> 1, 0, 0)
-        .await
-        .unwrap();
+    kept.history.trim(retention(0, 100)).await.unwrap();
     let all = kept.usage(UsageBy::User, 0..1_000).await;
     assert_eq!(all, [("ann".to_owned(), 2, 2)]);
 }
@@ -496,10 +499,7 @@ async fn tags_and_tables_are_found_from_their_arrival_to_their_removal() {
         readers_of_salaries(&kept.history).await,
         ["bob 1 job-4", "ann 2 job-3", "eve 1 job-1"]
     );
-    kept.history
-        .trim(3 * HOUR, 100, 100 * HOUR, 0, 0)
-        .await
-        .unwrap();
+    kept.history.trim(retention(3 * HOUR, 100)).await.unwrap();
     assert_eq!(
         readers_of_salaries(&kept.history).await,
         ["bob 1 job-4", "ann 1 job-3"]
@@ -626,10 +626,7 @@ async fn hits_of_shortcuts_displace_only_hits_and_do_not_come_back_from_other_no
         TestHistory::with(all.clone()).await,
         TestHistory::with(all).await,
     );
-    kept.history
-        .trim(0, 2, 100 * HOUR, 100 * HOUR, 0)
-        .await
-        .unwrap();
+    kept.history.trim(retention(0, 2)).await.unwrap();
     assert_eq!(kept.jobs(|_| {}).await, [9, 8, 2, 1]);
 
     let request = ReadHistoryRequest {
@@ -673,12 +670,165 @@ async fn unsent_lineage_outlives_the_quota_of_hits_up_to_a_limit() {
             ..Default::default()
         };
         let unsent_after = super::lineage::kept_after(&progress, 2);
-        let trimming = kept
-            .history
-            .trim(0, 2, 100 * HOUR, 100 * HOUR, unsent_after);
-        trimming.await.unwrap();
+        kept.history
+            .trim(Retention {
+                lineage_kept_after: unsent_after,
+                ..retention(0, 2)
+            })
+            .await
+            .unwrap();
         let runs = kept.history.lineage_runs(1).await.unwrap();
         let numbers: Vec<_> = runs.iter().map(|it| it.number()).collect();
         assert_eq!(numbers, Vec::from_iter(oldest..=10));
     }
+}
+
+/// Statements in eight blocks, with gaps. Sessions, pools and states are rare or frequent, and run times are in no order.
+fn scattered() -> Vec<StatementRecord> {
+    let of = |job: u64| {
+        let mut record = statement(
+            job,
+            ["ann", "bob"][job as usize % 2],
+            &format!("SELECT {}", job % 5),
+        );
+        record.submitted_at_ms = job;
+        record.completed_at_ms = record.started_at_ms + job * 7_919 % 10_007;
+        record.session_id = format!("s{}", job / 5_000);
+        record.tags = vec![format!("t{}", job % 3)];
+        if job % 9_000 < 200 {
+            (record.pool, record.state) = ("rare".to_owned(), StatementState::Failed.into());
+        }
+        record.reuse.get_or_insert_default().shortcut_job = job % 4 / 3;
+        record
+    };
+    (1..32_000).step_by(97).map(of).collect()
+}
+
+#[tokio::test]
+async fn searches_that_skip_blocks_or_stop_early_find_what_a_full_scan_finds() {
+    let all = scattered();
+    let kept = TestHistory::with(all.clone()).await;
+    let filters: [fn(&mut StatementFilter); 9] = [
+        |_| {},
+        |f| f.session = "s3".parse().ok(),
+        |f| f.pool = Some("rare".into()),
+        |f| f.states = vec![StatementState::Failed, StatementState::Queued],
+        |f| (f.since_ms, f.until_ms) = (8_149, 20_468),
+        |f| f.longer_than_ms = 9_900,
+        |f| (f.user, f.tag) = (Some("ann".into()), Some("t1".into())),
+        |f| (f.text, f.tag) = ("select 3".into(), Some("t2".into())),
+        |f| f.text = "4".into(),
+    ];
+    let ran_ms = |it: &StatementRecord| it.completed_at_ms - it.started_at_ms;
+    for (n, change) in filters.into_iter().enumerate() {
+        let mut search = Search {
+            limit: 7,
+            now_ms: HOUR,
+            ..Search::default()
+        };
+        change(&mut search.filter);
+        let matching = all
+            .iter()
+            .rev()
+            .filter(|it| search.filter.matches(it, HOUR));
+        let mut matching: Vec<_> = matching.collect();
+        let newest: Vec<_> = matching.iter().map(|it| it.job).collect();
+        assert!(!newest.is_empty(), "{n}");
+        for time_limit in [None, Some(Duration::ZERO)] {
+            let (mut search, mut found) = (
+                Search {
+                    time_limit,
+                    ..search.clone()
+                },
+                Vec::new(),
+            );
+            loop {
+                let page = kept.history.search(search.clone()).await.unwrap();
+                found.extend(jobs(&page));
+                let Some(next) = page.next else { break };
+                search.before = Some(next);
+            }
+            assert_eq!(found, newest, "{n}, {time_limit:?}");
+        }
+        matching.sort_by_key(|it| std::cmp::Reverse(ran_ms(it)));
+        let longest: Vec<_> = matching.iter().take(7).map(|it| it.job).collect();
+        assert_eq!(
+            jobs(&kept.history.longest(search).await.unwrap()),
+            longest,
+            "{n}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_text_is_found_on_both_sides_of_the_border_of_a_span() {
+    let border = 64 * 4_096;
+    let all = [
+        border + 8_192,
+        border + 4_096,
+        border,
+        border - 1,
+        border - 4_097,
+    ];
+    let kept = TestHistory::with(all.map(|job| statement(job, "ann", "TABLE t"))).await;
+    assert_eq!(kept.jobs(|f| f.text = "table".into()).await, all);
+}
+
+#[tokio::test]
+async fn a_search_at_its_time_limit_says_how_far_it_has_come() {
+    let kept = TestHistory::with(scattered()).await;
+    let mut search = Search {
+        limit: 1_000,
+        time_limit: Some(Duration::ZERO),
+        ..Search::default()
+    };
+    let sums = kept.history.run_times(search.clone()).await.unwrap();
+    let counted: u64 = sums.users.iter().map(|it| it.statements).sum();
+    assert_eq!((counted, sums.next), (34, Some(JobId(7 * 4_096))));
+    search.filter.text = "no such text".to_owned();
+    let page = kept.history.search(search).await.unwrap();
+    assert!(page.is_partial && page.records.is_empty() && page.next == sums.next);
+}
+
+#[tokio::test]
+async fn quotas_and_summaries_are_exact_within_a_block() {
+    let all = scattered();
+    let kept = TestHistory::with(all.clone()).await;
+    kept.history.trim(retention(0, 1_000)).await.unwrap();
+    assert_eq!(kept.history.full(), None);
+    let newest = |is_hit| {
+        all.iter()
+            .rev()
+            .filter(move |it| it.is_shortcut_hit() == is_hit)
+            .take(70)
+    };
+    let rest = TestHistory::with(newest(false).chain(newest(true)).cloned()).await;
+    let [oldest, oldest_hit] = [false, true].map(|is_hit| newest(is_hit).last().unwrap());
+    let request = ReadHistoryRequest {
+        first_job: oldest.job,
+        first_hit: oldest_hit.job,
+        until_ms: 30_000 * HOUR,
+        ..ReadHistoryRequest::default()
+    };
+    let blocks =
+        async |it: &TestHistory| it.history.summarize(request.clone()).await.unwrap().blocks;
+    let before = blocks(&kept).await;
+    assert_eq!(before, blocks(&rest).await);
+    let in_period = newest(false)
+        .chain(newest(true))
+        .filter(|it| it.job < 30_000);
+    assert_eq!(
+        before.iter().map(|it| it.statements).sum::<u64>(),
+        in_period.count() as u64
+    );
+
+    kept.history.trim(retention(0, 70)).await.unwrap();
+    let everything =
+        async |it: &TestHistory| jobs(&it.search(StatementFilter::default(), None, 1_000).await);
+    assert_eq!(everything(&kept).await, everything(&rest).await);
+    assert_eq!(blocks(&kept).await, before);
+    assert_eq!(
+        kept.history.full().unwrap().oldest_ms,
+        oldest.submitted_at_ms
+    );
 }

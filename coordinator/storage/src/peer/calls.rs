@@ -38,7 +38,7 @@ impl PeerIdentity {
     }
 
     fn check_recipient(&self, call: Option<&Call>) -> Result<NodeId, String> {
-        let call = call.ok_or("the call does not name the node that it is for")?;
+        let call = call.ok_or("the call does not name its target node")?;
         if call.cluster_name != self.cluster_name {
             return Err(format!(
                 "this node is in cluster `{}`, the caller in `{}`",
@@ -81,9 +81,6 @@ mod tests {
             refused(from("main", 3)),
             "this is node 2, but the call is for node 3"
         );
-        assert_eq!(
-            refused(None),
-            "the call does not name the node that it is for"
-        );
+        assert_eq!(refused(None), "the call does not name its target node");
     }
 }

@@ -70,7 +70,7 @@ impl ResultStore {
         let (file, hash) = opened.map_err(|error| failed(job, &error))?;
         if hash != wanted.hash {
             let length = wanted.length;
-            let cause = format!("the hash of its first {length} bytes is {hash:016x}");
+            let cause = format!("its first {length} bytes have the wrong hash {hash:016x}");
             return Err(ReadError::Damaged { job, cause });
         }
         Ok(Source::File(file))

@@ -110,7 +110,8 @@ impl CopyFile {
         let hash = self.hash.digest();
         if append.offset != self.len || append.hash != hash {
             return Err(io::Error::other(format!(
-                "the copy has {} bytes of hash {hash:016x}; these follow {} others",
+                "the new data does not continue the copy: the copy has {} bytes with hash {hash:016x}, and \
+                 the new data starts at offset {}",
                 self.len, append.offset
             )));
         }

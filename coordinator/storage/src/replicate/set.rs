@@ -230,7 +230,7 @@ impl Copies {
             if let Some(cause) = &lost {
                 self.store.metrics().left_out.inc();
                 tracing::warn!(job_id = %job, node_id = copy.node.0, cause,
-                    "the result is stored without a copy on this node");
+                    "stopped copying the result to another node");
             }
             lost.is_none()
         });

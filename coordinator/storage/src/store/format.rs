@@ -114,7 +114,7 @@ impl Head {
 
 /// A response is too long for a record.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{what} of {length} bytes does not fit a record: at most {allowed}")]
+#[error("{what} of {length} bytes is too large for a record; the limit is {allowed}")]
 pub(crate) struct TooLong {
     what: &'static str,
     length: usize,
@@ -182,7 +182,8 @@ pub(crate) enum BadHeader {
     Damaged,
     /// A valid header of another file.
     #[error(
-        "the header is of version {version}, {job}, epoch {epoch}, not of version {VERSION}, {expected_job}, epoch {expected_epoch}"
+        "the header has version {version}, {job}, epoch {epoch}; expected version {VERSION}, {expected_job}, \
+         epoch {expected_epoch}"
     )]
     Foreign {
         version: u32,
@@ -242,7 +243,7 @@ mod tests {
         let foreign = check_header(&header, JobId(6), Epoch(2)).unwrap_err();
         assert_eq!(
             foreign.to_string(),
-            "the header is of version 1, job-5, epoch 2, not of version 1, job-6, epoch 2"
+            "the header has version 1, job-5, epoch 2; expected version 1, job-6, epoch 2"
         );
         for at in 0..header.len() {
             let mut bad = header.clone();

@@ -125,9 +125,7 @@ impl Contents {
     fn out_of_turn(&self, index: u64) -> Option<Decision> {
         let stored = self.chunks;
         (index != stored).then(|| Decision::Refuse {
-            why: format!(
-                "Spark sent piece {index} of a batch when {stored} of its pieces were stored"
-            ),
+            why: format!("Spark sent piece {index} of a batch, but piece {stored} was expected"),
         })
     }
 
@@ -152,7 +150,9 @@ impl Contents {
             Decision::Skip
         } else {
             Decision::Refuse {
-                why: format!("Spark sent rows {start} to {end} when {stored} rows were stored"),
+                why: format!(
+                    "Spark sent rows {start} to {end}, but the next expected row is {stored}"
+                ),
             }
         })
     }

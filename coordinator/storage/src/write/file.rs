@@ -378,7 +378,8 @@ impl ResultFile {
     fn manifest(&self) -> Result<ResultManifest, StoreError> {
         self.check_usable()?;
         if !self.contents.ended() {
-            let cause = "it has no end: neither `result_complete` nor a cut is stored";
+            let cause =
+                "it is incomplete: it has neither `result_complete` nor a truncation marker";
             return Err(self.target.damaged(cause));
         }
         Ok(ResultManifest {
@@ -516,7 +517,8 @@ fn lock(target: &Target) -> Result<Option<File>, StoreError> {
 fn check_unfinished_write(target: &Target, stop: &Stop, tail: u64) -> Result<(), StoreError> {
     let foreign = matches!(stop, Stop::Header(BadHeader::Foreign { .. }));
     if foreign || tail > MAX_REMOVED_TAIL_BYTES {
-        let cause = format!("{stop}; the {tail} bytes from there are not an unfinished write");
+        let cause =
+            format!("{stop}; an interrupted write cannot explain the remaining {tail} bytes");
         return Err(target.damaged(cause));
     }
     Ok(())

@@ -203,7 +203,7 @@ fn what_cannot_follow_is_refused_and_not_written() {
     let refused = file.append("gap", &gap).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "result file of job-7 is damaged: Spark sent rows 4 to 6 when 3 rows were stored"
+        "result file of job-7 is damaged: Spark sent rows 4 to 6, but the next expected row is 3"
     );
     let endless = file.seal(holder()).unwrap_err();
     assert!(matches!(endless, StoreError::Damaged { .. }));

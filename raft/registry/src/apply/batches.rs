@@ -350,6 +350,6 @@ fn end_of(
 fn timeout_error(batch: &BatchRecord) -> StatementError {
     let timeout_ms = batch.timeout_ms;
     ErrorClass::Timeout.error(format!(
-        "not finished within {timeout_ms} ms of its acceptance"
+        "did not finish within {timeout_ms} ms after it was accepted"
     ))
 }

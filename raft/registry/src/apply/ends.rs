@@ -360,7 +360,7 @@ pub(super) fn timeout_error(statement: &StatementRecord) -> StatementError {
     let timeout_ms = statement.timeout_ms;
     statement.limit_error().unwrap_or_else(|| {
         ErrorClass::Timeout.error(format!(
-            "not finished within {timeout_ms} ms of its acceptance"
+            "did not finish within {timeout_ms} ms after it was accepted"
         ))
     })
 }

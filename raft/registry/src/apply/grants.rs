@@ -24,7 +24,7 @@ impl Step<'_> {
             && command.grants.iter().any(is_of_ranger)
         {
             return Err(conflict(format!(
-                "{RANGER_DECIDES}. Add a policy in Ranger. Libra itself grants only CODE and PATH"
+                "{RANGER_DECIDES}. Add a policy in Ranger. Libra itself grants only the rights CODE and PATH"
             )));
         }
         let mut changed: Vec<String> = Vec::new();

@@ -156,7 +156,8 @@ impl Step<'_> {
         };
         names.truncate(MAX_NAMES_IN_ERROR);
         error.message = format!(
-            "{}. It had begun to commit to {}, so a table of plain files may be partly written. {owner} had the lock at that time: see `libra admin locks list`",
+            "{}. The statement had begun to commit to {}, so a plain file table may be partly written. \
+             {owner} held the write lock at that time: see `libra admin locks list`",
             error.message.trim_end_matches('.'),
             names.join(" and "),
         );

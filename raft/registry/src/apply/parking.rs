@@ -206,7 +206,7 @@ impl Step<'_> {
             session.used_pools.push(used);
             if had_state {
                 let reason = format!(
-                    "the pool {} has another server group, so `default` is now another session",
+                    "the pool {} moved to another server group, which has its own `default` session",
                     command.pool
                 );
                 lost_state::record_loss_of(session, &command.user, &reason, now);

@@ -127,7 +127,8 @@ impl Step<'_> {
         ];
         match limits.into_iter().find(|(used, limit, _)| used > limit) {
             Some((used, limit, what)) => Err(conflict(format!(
-                "That would be {used} {what}; allowed: {limit}. A filter that reads a mapping table can replace long lists and many policies"
+                "This change would result in {used} {what}; allowed: {limit}. Replace long value lists or many \
+                 policies with a row filter that reads a mapping table"
             ))),
             None => Ok(()),
         }

@@ -45,7 +45,10 @@ impl Step<'_> {
         let has_same_kind = present.is_some_and(|it| it.kind() == wanted.kind());
         let was_elastic = self.registry.is_elastic(name);
         if was_elastic && !wanted.is_elastic() {
-            self.vacate_group(name, "its server group now uses other servers")?;
+            self.vacate_group(
+                name,
+                "its server group was changed to use different servers",
+            )?;
         }
         let group = self.group_record(name);
         group.revision = group.revision.saturating_add(1);
@@ -62,7 +65,10 @@ impl Step<'_> {
                 .filter(|it| it.incarnation.is_none())
                 .map(|it| it.session_id.clone());
             for id in unopened.collect::<Vec<_>>() {
-                self.park(&id, "Libra now launches the servers of its group");
+                self.park(
+                    &id,
+                    "its server group was changed from fixed to launched servers",
+                );
             }
         }
         if name == DEFAULT_GROUP && command.revision == 0 && command.from_file {

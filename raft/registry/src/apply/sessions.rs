@@ -421,8 +421,7 @@ impl Step<'_> {
                 self.end(
                     job,
                     End::failed(ErrorClass::SessionReset.error(format!(
-                        "the Spark session that the statement was accepted for is gone, and it was \
-                         never sent there: {}",
+                        "the statement's Spark session was lost before the statement was sent to Spark: {}",
                         command.reason
                     ))),
                 );
@@ -438,7 +437,7 @@ impl Step<'_> {
                 self.end(
                     job,
                     End::failed(ErrorClass::SessionReset.error(format!(
-                        "the Spark session that the statement was accepted for is gone: {}",
+                        "the statement's Spark session was lost before the statement started: {}",
                         command.reason
                     ))),
                 );

@@ -151,7 +151,8 @@ impl Step<'_> {
             .amend_session(earlier, |session| lost_state::forget_user(session, user));
         self.session_changed(earlier);
         self.registry.amend_session(&command.session_id, |session| {
-            let reason = "the sharing level was changed, so `default` is now another session";
+            let reason =
+                "the sharing level was changed, so you now use a different `default` session";
             lost_state::record_loss_of(session, user, reason, now);
             // If the level is changed back before the earlier session is closed, its state applies again. Then the
             // user must be told again.

@@ -93,7 +93,7 @@ impl Step<'_> {
                 (has_intent(statement) || statement.attempts >= MAX_ATTEMPTS).then(|| {
                     unwritten(
                         statement,
-                        "it lost two servers, and may have caused their failure",
+                        "it may have crashed both Spark servers that ran it",
                     )
                 })
             }
@@ -156,11 +156,11 @@ impl Step<'_> {
         } else if statement.is_in_doubt()
             || (write.has_grant && class == Some(ErrorClass::ServerLost))
         {
-            in_doubt("its session or its client has ended before the commit was looked up")
+            in_doubt("the statement's session or client ended before Libra could check the commit")
         } else if write.has_grant || end.written != Written::Unknown {
             end
         } else if class == Some(ErrorClass::OutcomeUnknown) {
-            unwritten(statement, "its session has not continued on another server")
+            unwritten(statement, "its session was not restored on another server")
         } else {
             End {
                 written: Written::No,

@@ -8,7 +8,7 @@ use libra_api::{
     Cluster, PoolList, Problem, ResultPage, Session, SessionList, Statement, StatementList,
     SubmitRequest,
 };
-use reqwest::header::{ACCEPT, HeaderMap};
+use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderMap};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 
@@ -135,6 +135,16 @@ impl Api {
             base: format!("{scheme}://{host}"),
             http,
         }
+    }
+
+    /// The same coordinator over HTTP, with a token in each request.
+    ///
+    /// # Errors
+    /// If the token is no valid header.
+    pub fn with_token(&self, token: &str) -> Result<Self> {
+        let headers = [(AUTHORIZATION, format!("Bearer {token}").parse()?)];
+        let http = http_client_builder().default_headers(HeaderMap::from_iter(headers));
+        Ok(self.with("http", http.build()?))
     }
 
     /// Base URL, without a slash at the end.

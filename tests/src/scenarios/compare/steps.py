@@ -204,7 +204,7 @@ class Schema:
         except PySparkException as error:
             message = self.neutral(str(error).partition("\n\nJVM stacktrace")[0])
             # After a failure in a commit, Libra's error quotes Spark's.
-            message = message.replace("[LIBRA_OUTCOME_UNKNOWN] the write has failed after its commit had begun: ", IN_COMMIT)
+            message = message.replace("[LIBRA_OUTCOME_UNKNOWN] the write failed after its commit had begun: ", IN_COMMIT)
             named = re.search(r"\[([A-Z][A-Z_0-9.]+)\]", message)
             condition = named[1] if named else type(error).__name__
             # In a folder with two formats, the error depends on which file Spark opens first.

@@ -57,7 +57,7 @@ pub(super) async fn requests(site: &Site, report: &mut Report) -> Result<()> {
     }
     let doctor = site.admin("doctor").await?.out;
     ensure!(
-        doctor.contains("moves them one by one") && !doctor.contains("does not hold"),
+        doctor.contains("the files one by one") && !doctor.contains("does not hold"),
         "{doctor}"
     );
     Ok(())

@@ -135,7 +135,7 @@ def hadoop_decides_for_whom_libra_acts():
 
 def a_batch_runs_as_its_user_and_has_no_ticket():
     keytab = {"spark.kerberos.keytab": "/etc/any.keytab"}
-    fails(lambda: submit_program("bob", "", conf=keytab), "HTTP 400", "reaches Hadoop as its user")
+    fails(lambda: submit_program("bob", "", conf=keytab), "HTTP 400", "accesses Hadoop as the user")
     batch = submit_program("bob", """
 assert login.getUserName() == "bob" and not login.hasKerberosCredentials(), login
 assert not Path(os.environ.get("KRB5CCNAME", "none").removeprefix("FILE:")).exists()

@@ -190,7 +190,7 @@ async fn check_doctor(hadoop: &mut SecureHadoop) -> Result<()> {
     until_doctor_says(&node, "start the KDC").await?;
     hadoop.kdc.restart().await?;
     fs::copy(hadoop.kdc.keytab(&[PRINCIPAL])?, &keytab)?;
-    until_doctor_says(&node, "proxy rule is not checked").await?;
+    until_doctor_says(&node, "proxy user rule has not been checked").await?;
     let token = create_token(&node, ADMIN_TOKEN, "mallory", None).await?;
     let request = node.api.request(Method::GET, "pools").bearer_auth(token);
     node.api.send(request).await?.expect(&[200])?;

@@ -26,10 +26,12 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pandas
-from clients import POOL, Adbc, Jdbc, Livy, PyHive, PySpark, Rest
 from libra_kit import wait_until
+from libra_kit.ports import Adbc, Jdbc, Livy, PyHive, PySpark, Rest
 
 GROUP = "bi"
+# The pool that the clients name by default.
+POOL = "reports"
 SLOTS = 2
 ZONE = "Asia/Kolkata"
 TABLE = f"marks_{uuid.uuid4().hex[:8]}"

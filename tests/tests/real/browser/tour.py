@@ -165,7 +165,7 @@ def lose_spark(tour):
     expect(banner).to_contain_text("Spark is down")
     expect(banner).to_contain_text("sc://")
     expect(page.locator("#servers .state")).to_have_text("down")
-    expect(page.get_by_text("It has lost its connection to Spark").first).to_be_visible()
+    expect(page.get_by_text("has lost its connection to Spark").first).to_be_visible()
     tour.check("overview-without-spark")
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_label("Token")).to_be_visible()

@@ -16,7 +16,7 @@ const NOTEBOOK_STOP_TIMEOUT: Duration = Duration::from_secs(360);
 async fn has_lost_its_client(api: &Api, marker: Marker) -> Result<()> {
     let statement = statement_with(api, marker, |it| it.state.has_ended()).await?;
     assert_eq!(statement.state, State::Failed, "{statement:?}");
-    assert!(format!("{:?}", statement.error).contains("its client has gone"));
+    assert!(format!("{:?}", statement.error).contains("disconnected, so Libra"));
     Ok(())
 }
 

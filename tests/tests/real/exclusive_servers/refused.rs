@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::common::{TIME_LIMIT, close_session, create_session};
 
-const FALLBACK: &str = "so spark-submit launches a server";
+const FALLBACK: &str = "so the server is launched with spark-submit";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_a_full_cluster_is_waited_for_and_wrong_settings_end_with_sparks_reason()

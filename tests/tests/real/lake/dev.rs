@@ -82,13 +82,18 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
     .await?;
     let mut with_wrong_key = delta("--warehouse s3a://lake/t")?;
     with_wrong_key.env("AWS_SECRET_ACCESS_KEY", "wrong");
-    expect(with_wrong_key, 1, "refuses the keys").await?;
+    expect(with_wrong_key, 1, "rejected the credentials").await?;
 
     Box::pin(use_tables(folder, &store, "delta", false)).await?;
 
     expect(delta("--warehouse s3a://team/t")?, 1, "was made with").await?;
     let with_new_folder = delta("--warehouse s3a://lake/t --data-dir new")?;
-    expect(with_new_folder, 1, "mydata of another data folder").await
+    expect(
+        with_new_folder,
+        1,
+        "mydata, created with another data folder",
+    )
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

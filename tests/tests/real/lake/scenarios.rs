@@ -56,3 +56,8 @@ async fn long_real_a_stream_into_delta_has_each_row_once_after_restarts() -> Res
 async fn long_real_policies_hold_on_delta_and_iceberg_and_with_ranger() -> Result<()> {
     passes("policies --lake", seed()).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_real_all_features_together_survive_kills_and_pauses() -> Result<()> {
+    passes("soak", seed()).await
+}

@@ -202,9 +202,9 @@ def what_can_change_by_itself_is_refused():
         ("(SELECT unix_timestamp())", "current_timestamp()"),
         ("aes_encrypt('a', '0123456789abcdef')", "aes_encrypt()"),
         ("reflect('java.lang.System', 'nanoTime')", "reflect()"),
-        ("'now' > TIMESTAMP'2020-01-01'", "present time"),
-        ("to_timestamp('now')", "present time"),
-        ("timestamp(nvl('now', ''))", "present time"),
+        ("'now' > TIMESTAMP'2020-01-01'", "current time"),
+        ("to_timestamp('now')", "current time"),
+        ("timestamp(nvl('now', ''))", "current time"),
     ]:
         is_refused(f"SELECT {value} FROM one", reason)
     is_refused("SELECT * FROM one TABLESAMPLE (50 PERCENT)", "TABLESAMPLE")
@@ -250,7 +250,7 @@ def rights_are_checked_for_each_hit():
     run("GRANT SELECT ON secret TO bob")
     hit = run("TABLE secret", "bob")
     assert hit["reused"] and "reusedFrom" not in hit and current(hit)["reusedFrom"] == source["jobId"], hit
-    assert "an equal query" in api("bob").page(f"/statements/{hit['jobId']}")
+    assert "an identical query" in api("bob").page(f"/statements/{hit['jobId']}")
     run("REVOKE SELECT ON secret FROM bob")
     assert ended(submit("TABLE secret", "bob"))["error"]["errorClass"] == DENIED
     assert wait_until("the hit has its tables", lambda: current(hit).get("reads")) == ["spark_catalog.default.secret"]

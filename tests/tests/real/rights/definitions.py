@@ -92,7 +92,7 @@ def only_its_creator_drops_a_global_temporary_view():
 
 def explain_runs_nothing():
     for run in USERS["bob"]:
-        fails(lambda: run("EXPLAIN EXECUTE IMMEDIATE 'SELECT 1'"), "EXPLAIN cannot take")
+        fails(lambda: run("EXPLAIN EXECUTE IMMEDIATE 'SELECT 1'"), "EXPLAIN does not support")
 
 
 def cases():

@@ -93,7 +93,7 @@ def each_way_to_name_a_user_counts():
         for cursor in cursors:
             assert rows(cursor, "SELECT current_user()") == [("bob",)]
             assert statement_of(cursor)["proxy"] == name
-        fails(lambda: cursors[0].execute("SET hive.server2.proxy.user=alice"), "when the session opens")
+        fails(lambda: cursors[0].execute("SET hive.server2.proxy.user=alice"), "after the session opens")
         fails(lambda: http(account, query="?doAs=bob", configuration={keys[0]: "alice"}), "two users")
         fails(lambda: binary(account, configuration={keys[0]: ""}), keys[0])
         fails(lambda: http(account, query="?proxyUser=bob"), "proxyUser")
@@ -103,7 +103,7 @@ def each_way_to_name_a_user_counts():
         fails(lambda: binary(account, configuration={"set:hiveconf:DOAS": "bob"}), "DOAS")
         fails(lambda: binary(account, configuration={keys[0]: "bob", keys[1]: "alice"}), "two users")
         fails(lambda: http(account, query="?doAs=bob&do%41s=alice"), "names too")
-        fails(lambda: with_overlay(cursors[0], "SELECT 1", {keys[1]: "alice"}), "when the session opens")
+        fails(lambda: with_overlay(cursors[0], "SELECT 1", {keys[1]: "alice"}), "after the session opens")
     assert rows(binary("alice", "bob"), "SELECT current_user()") == [("alice",)]
     fails(lambda: binary("hue", configuration={keys[0]: "admins"}), "administrator")
     fails(lambda: binary("alice", configuration={keys[0]: "bob"}), "forbidden")

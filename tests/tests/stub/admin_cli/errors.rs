@@ -90,7 +90,7 @@ async fn errors_say_what_was_wrong_and_what_to_do_next() -> Result<()> {
             &grpc,
             "sessions close default",
             2,
-            "no terminal to ask on",
+            "no terminal for a prompt",
             "add --yes",
         ),
         (

@@ -125,7 +125,7 @@ async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> 
         .script(&format!(
             "$ restore {whole} --yes
                5 tokens
-               this command is no longer valid"
+               that you used is no longer valid"
         ))
         .await?;
     let me = Client::with_token(&new.api, &bob).get("me").await?;

@@ -159,7 +159,7 @@ def a_frame_without_its_protection_ends_the_connection():
     for attack in (changed, repeated, skipped, lambda it: frame(it.context.wrap(request, False)), lambda _: frame(request)):
         connection = Connection().log_in()
         connection.socket.sendall(attack(connection))
-        assert b"the protection of a frame is not valid" in connection.answer()
+        assert b"cannot verify or decrypt a SASL frame" in connection.answer()
         equal(connection.input.read(), b"")
 
 

@@ -351,7 +351,7 @@ fn check_proxies(hue: &User, alice: &User, node: &Libra) -> Result<()> {
     );
     assert_contains(
         &hue.curl(&format!("{me}?doAs=bob"), &[])?,
-        &[" 403 ", "do not have this user"],
+        &[" 403 ", "do not include this user"],
     );
     assert_contains(
         &hue.curl(&format!("{me}/token?doAs=alice"), &["-XPOST"])?,

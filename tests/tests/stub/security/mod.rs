@@ -3,7 +3,7 @@
 mod kerberos;
 mod ldap;
 mod lost_quorum;
-mod policies;
+pub(crate) mod policies;
 mod ports;
 mod proxies;
 mod ranger;

@@ -15,7 +15,7 @@ use crate::support::{Admin, Client, assert_contains};
 
 const APPLIED: &str = "eu on spark_catalog.hr.pay";
 
-pub(super) async fn stub_with_rights() -> Result<Arc<StubProcess>> {
+pub(crate) async fn stub_with_rights() -> Result<Arc<StubProcess>> {
     let stub = stub().await?;
     let none = json!({"next": 1, "operations": {}});
     stub.configure(json!({"operations": none, "has_rights": true}))
@@ -46,13 +46,13 @@ async fn until_statement(
 }
 
 /// The rights that Spark has once it has run another statement of this client.
-pub(super) async fn rights_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
+pub(crate) async fn rights_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
     let submitted = submit(client, "rows=1").await?;
     until_statement(client, &submitted, |it| it["state"] == "succeeded").await?;
     Ok(stub.pushed_state().await?["rights"].take())
 }
 
-pub(super) fn filter() -> Value {
+pub(crate) fn filter() -> Value {
     json!({
         "table": ["spark_catalog", "hr", "pay"], "name": "eu", "kind": "ROW_FILTER", "columns": [],
         "expression": "region = 'eu'", "to": ["everyone"], "except": ["hr", "etll"], "author": "alice",
@@ -60,7 +60,7 @@ pub(super) fn filter() -> Value {
 }
 
 /// Returns Libra's answer. The leader asks only a server that runs statements.
-pub(super) async fn ask(
+pub(crate) async fn ask(
     stub: &StubProcess,
     id: &str,
     action: &str,
@@ -324,7 +324,7 @@ async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
             .send(&format!("GET {page} accept:text/html"))
             .await?
             .text();
-        assert_contains(&page, &[APPLIED, "would tell about hidden rows"]);
+        assert_contains(&page, &[APPLIED, "reveal information about hidden rows"]);
         let list = root.get("statements").await?.to_string();
         assert_contains(&list, &[APPLIED]);
         for text in [sum.to_string(), page, list, metrics(&root).await?] {

@@ -78,7 +78,7 @@ async fn a_proxy_has_the_rights_of_its_user_and_none_of_its_own() -> Result<()> 
         (hue, "GET statements/job-1?doAs=bob", 404, "job-1"),
         (root, "GET statements/job-1?doAs=bob", 404, "job-1"),
         (root, "GET settings x-libra-user:bob", 403, "not an admin"),
-        (hue, "GET me?doAs=carol", 403, "do not have this user"),
+        (hue, "GET me?doAs=carol", 403, "do not include this user"),
         (
             hue,
             "GET me?doAs=root",
@@ -151,7 +151,10 @@ async fn a_request_that_names_an_end_user_never_runs_as_the_gateway() -> Result<
     let knox = create_token(&node, &root, "knox --role admin", None).await?;
     let knox = Client::with_token(&node.api, &knox);
     ensure!(knox.get("me?doAs=bob").await?["user"] == "bob");
-    for (user, words) in [("alice", "do not have"), ("root", "for an administrator")] {
+    for (user, words) in [
+        ("alice", "do not include"),
+        ("root", "for an administrator"),
+    ] {
         let request = format!("GET me?doAs={user}");
         knox.answers(&request, 403, words).await?;
     }

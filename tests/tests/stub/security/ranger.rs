@@ -117,7 +117,7 @@ async fn ranger_decides_without_a_copy_and_its_last_good_copy_holds() -> Result<
     admin
         .until_prints(
             "doctor",
-            "allows nothing on tables. The last poll has failed",
+            "denies all access to tables. The last poll has failed",
         )
         .await?;
 
@@ -207,7 +207,7 @@ async fn long_rangers_copy_outlasts_leaders_and_a_restore_though_one_node_has_ra
     let admin = Admin::with_token(cluster.node(3)?, BOOTSTRAP);
     assert_contains(
         &admin.text("doctor").await?,
-        &["different or missing on these: 1 and 3"],
+        &["different or missing on these nodes: 1 and 3"],
     );
 
     let revision = stub.pushed_state().await?["revision"].take();

@@ -5,14 +5,13 @@
 //! has the raw measurements of every figure, and the load of the machine.
 
 pub mod cluster;
-pub mod console;
 mod dashboard;
 pub mod failover;
-pub mod history;
 pub mod policies;
 pub mod report;
 pub mod reserves;
 pub mod reuse;
+pub mod scale;
 pub mod start;
 pub mod thrift;
 

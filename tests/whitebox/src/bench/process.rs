@@ -14,30 +14,14 @@ pub(super) fn load() -> Result<f64> {
     Ok(first.parse()?)
 }
 
-/// Memory of a process, in MB (10^6 bytes).
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Memory {
-    /// Current resident memory.
-    pub(super) resident: f64,
-    /// Maximum resident memory since the start of the process.
-    pub(crate) peak: f64,
-}
-
-/// Reads the memory of a process.
-pub(crate) fn memory(pid: u32) -> Result<Memory> {
-    let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    Ok(Memory {
-        resident: megabytes(&text, "VmRSS:")?,
-        peak: megabytes(&text, "VmHWM:")?,
-    })
-}
-
-fn megabytes(status: &str, field: &str) -> Result<f64> {
-    let line = status.lines().find_map(|line| line.strip_prefix(field));
+/// Maximum resident memory since the start of a process, in MB (10^6 bytes).
+pub(crate) fn peak_memory(pid: u32) -> Result<f64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib: f64 = line
         .and_then(|rest| rest.trim().strip_suffix(" kB"))
         .and_then(|number| number.parse().ok())
-        .with_context(|| format!("no {field} in a process status"))?;
+        .context("no VmHWM in a process status")?;
     Ok(kib * 1024.0 / 1e6)
 }
 

@@ -10,9 +10,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use futures::FutureExt as _;
 use libra_whitebox::bench::report::Report;
-use libra_whitebox::bench::{
-    cluster, console, failover, history, policies, reserves, reuse, start, thrift,
-};
+use libra_whitebox::bench::{cluster, failover, policies, reserves, reuse, scale, start, thrift};
 use tokio::runtime::Runtime;
 
 /// Measures Libra.
@@ -41,10 +39,8 @@ enum Benchmark {
     Start(start::Options),
     /// Three nodes beside one, on the stub.
     Cluster(cluster::Options),
-    /// Each page of the console, with 1,000 users, 10,000 grants and a million ended statements.
-    Console(console::Options),
-    /// A million ended statements, beside ten thousand.
-    History(history::Options),
+    /// The largest known installations, on the stub: 12,000 users, 5,000 sessions and 15 million ended statements.
+    Scale(scale::Options),
 }
 
 fn main() -> ExitCode {
@@ -73,8 +69,7 @@ fn measure(benchmark: &Benchmark) -> anyhow::Result<Report> {
         Benchmark::Policies(options) => policies::run(options).boxed_local(),
         Benchmark::Agents(options) => reserves::run_beside_agents(options).boxed_local(),
         Benchmark::Reserves(options) => reserves::run(options).boxed_local(),
-        Benchmark::Console(options) => console::run(options).boxed_local(),
-        Benchmark::History(options) => history::run(options).boxed_local(),
+        Benchmark::Scale(options) => scale::run(options).boxed_local(),
         Benchmark::Start(options) => start::run(options).boxed_local(),
     })
 }

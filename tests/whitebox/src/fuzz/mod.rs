@@ -15,7 +15,7 @@ use std::panic::catch_unwind;
 
 use anyhow::{Result, bail, ensure};
 
-use crate::bench::process::{cpu_seconds, memory};
+use crate::bench::process::{cpu_seconds, peak_memory};
 use mutate::Mutator;
 pub use targets::{TARGETS, Target};
 
@@ -35,7 +35,7 @@ pub fn target(name: &str) -> Option<&'static Target> {
 /// # Errors
 /// If an input causes a panic, or needs too much time or memory. The error holds the input.
 pub fn run(target: &Target, seed: u64, count: usize) -> Result<()> {
-    let before = memory(std::process::id())?.peak;
+    let before = peak_memory(std::process::id())?;
     let seeds = (target.seeds)();
     for input in &seeds {
         run_input(target, input)?;
@@ -44,7 +44,7 @@ pub fn run(target: &Target, seed: u64, count: usize) -> Result<()> {
     for _ in 0..count {
         run_input(target, &mutator.next())?;
     }
-    let grown = memory(std::process::id())?.peak - before;
+    let grown = peak_memory(std::process::id())? - before;
     ensure!(
         grown < MAX_MEMORY_MB,
         "{}: {grown:.0} MB more memory, seed {seed}",

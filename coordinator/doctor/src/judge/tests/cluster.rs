@@ -1,8 +1,19 @@
 //! Cases for the whole cluster.
 
-use super::{Row, change_all, healthy, last_diagnosis, set_last_clock};
+use super::{Facts, Row, change_all, healthy, last_diagnosis, set_last_clock};
 use crate::judge::Check::*;
 use crate::judge::Severity::{Note, Problem, Warning};
+
+fn fill_history(facts: &mut Facts, days: u64) {
+    const DAY_MS: u64 = 86_400_000;
+    let diagnosis = last_diagnosis(facts);
+    diagnosis.wall_clock_ms = 100 * DAY_MS;
+    diagnosis.full_history = Some(libra_proto::admin::FullHistory {
+        statements: 1_000_000,
+        oldest_ms: (100 - days) * DAY_MS,
+        wanted_since_ms: 70 * DAY_MS,
+    });
+}
 
 pub(super) const ROWS: &[Row] = &[
     (
@@ -105,8 +116,18 @@ pub(super) const ROWS: &[Row] = &[
             Limits,
             Warning,
             None,
-            "9 of 10 sessions are in use: at the limit",
+            "9 of 10 sessions are in use: once all are in use",
         )],
+    ),
+    (
+        "the history is too short",
+        |facts| fill_history(facts, 2),
+        &[(Limits, Warning, None, "keeps only 2.0 of its 30 days")],
+    ),
+    (
+        "the history is full, but long enough",
+        |facts| fill_history(facts, 29),
+        &[],
     ),
     (
         "sessions are used up",

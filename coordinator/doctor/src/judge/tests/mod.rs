@@ -230,7 +230,7 @@ fn the_worst_is_said_first() {
 #[test]
 fn the_advice_for_a_stuck_lock_fits_its_owner() {
     for (owner, location, advice) in [
-        ("sc://spark:15002", "", "start that Spark server again"),
+        ("sc://spark:15002", "", "restart that Spark server"),
         (
             "default-4",
             "host 10.0.0.7",

@@ -116,7 +116,7 @@ pub(super) const ROWS: &[Row] = &[
             node.set_role(NodeRole::Learner);
             node.voter = false;
         },
-        &[(Nodes, Note, Some(4), "has caught up, but has no vote")],
+        &[(Nodes, Note, Some(4), "but is not a voting member")],
     ),
     (
         "a node is not ready and says why",
@@ -212,7 +212,7 @@ pub(super) const ROWS: &[Row] = &[
             Disk,
             Note,
             Some(3),
-            "SQL on sc://127.0.0.1:15002 can read /var/lib/libra",
+            "SQL statements on sc://127.0.0.1:15002 can read /var/lib/libra",
         )],
     ),
     (
@@ -260,7 +260,7 @@ pub(super) const ROWS: &[Row] = &[
             Fsync,
             Warning,
             Some(3),
-            "took longer than 120 ms, the longest 9 ms",
+            "took longer than 120 ms; the slowest took 9 ms",
         )],
     ),
     (
@@ -287,12 +287,7 @@ pub(super) const ROWS: &[Row] = &[
             let fsync = last_diagnosis(facts).fsync.as_mut().unwrap();
             (fsync.samples, fsync.p50_us, fsync.p99_us) = (25, 120_000, 400_000);
         },
-        &[(
-            Fsync,
-            Warning,
-            Some(3),
-            "every second one took longer than 120 ms",
-        )],
+        &[(Fsync, Warning, Some(3), "half took longer than 120 ms")],
     ),
     (
         "a large disk that is more than nine tenths full",

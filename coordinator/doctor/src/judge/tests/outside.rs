@@ -52,7 +52,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "no copy",
         |facts| _ = ranger(facts, None),
-        &[(Policies, Problem, None, "allows nothing")],
+        &[(Policies, Problem, None, "denies all access")],
     ),
     (
         "a failed poll",
@@ -67,7 +67,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "a node without Ranger",
         |facts| ranger(facts, Some(0)).differing_nodes = vec![3],
-        &[(Policies, Warning, None, "missing on these: 3")],
+        &[(Policies, Warning, None, "missing on these nodes: 3")],
     ),
     (
         "Ranger only reports",
@@ -108,7 +108,7 @@ pub(super) const ROWS: &[Row] = &[
         |facts| add_component(facts, "hadoop", true, &[("localDrivers", "\"batches\"")]),
         &[
             (Kerberos, Warning, Some(3), "the drivers of batches"),
-            (Kerberos, Note, Some(3), "not checked"),
+            (Kerberos, Note, Some(3), "not been checked"),
         ],
     ),
 ];

@@ -70,7 +70,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "no start succeeds",
         |facts| fail_three_starts(add_group(facts, &[ServerState::Starting])),
-        &[(Servers, Problem, None, "The last one: no such image")],
+        &[(Servers, Problem, None, "Last error: no such image")],
     ),
     (
         "starts fail, but an old server works",
@@ -113,7 +113,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "elastic servers have catalogs of their own",
         |facts| add_group(facts, &[]).lacks_shared_catalog = true,
-        &[(Servers, Warning, None, "created there when it moves")],
+        &[(Servers, Warning, None, "loses the tables it created")],
     ),
     (
         "fixed servers have different catalogs",
@@ -130,7 +130,7 @@ pub(super) const ROWS: &[Row] = &[
             add_default(facts, Sharing::Shared);
             add_group(facts, &[]);
         },
-        &[(Servers, Note, None, "a session uses one server")],
+        &[(Servers, Note, None, "a session runs on only one server")],
     ),
     (
         "all share a session on the only fixed server",

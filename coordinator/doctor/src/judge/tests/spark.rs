@@ -96,7 +96,7 @@ pub(super) const ROWS: &[Row] = &[
     (
         "Spark was updated",
         |facts| server(facts).spark_versions.push("4.4.0".to_owned()),
-        &[(Spark, Note, None, "were opened in Spark 4.3.0 and 4.4.0")],
+        &[(Spark, Note, None, "Spark versions: 4.3.0 and 4.4.0")],
     ),
     (
         "an engine without memory",
@@ -111,13 +111,13 @@ pub(super) const ROWS: &[Row] = &[
                 Settings,
                 Warning,
                 None,
-                "sc://other:15002 is not among the servers of node 1 and 2",
+                "sc://other:15002 is missing from the server list of node 1 and 2",
             ),
             (
                 Settings,
                 Warning,
                 None,
-                "sc://spark:15002 is not among the servers of node 3",
+                "sc://spark:15002 is missing from the server list of node 3",
             ),
         ],
     ),
@@ -136,7 +136,7 @@ pub(super) const ROWS: &[Row] = &[
             Spark,
             Warning,
             None,
-            "a table that is made on one Spark server is missing on others",
+            "a table created on one Spark server is not visible on the others",
         )],
     ),
     (
@@ -219,13 +219,13 @@ pub(super) const ROWS: &[Row] = &[
             Spark,
             Note,
             None,
-            "sc://spark:15002 still computes job-47 and job-48, though already ended, the longest for 9 s",
+            "have ended: job-47 and job-48. Their slots have stayed in use for up to 9 s",
         )],
     ),
     (
         "Spark does not get rid of what has ended",
         |facts| facts.cluster.kept_slots = vec![kept(47, 61_000)],
-        &[(Spark, Problem, None, "still computes job-47")],
+        &[(Spark, Problem, None, "statements that have ended: job-47")],
     ),
     (
         "nothing ends tasks that ignore a cancellation",
@@ -244,7 +244,7 @@ pub(super) const ROWS: &[Row] = &[
             Spark,
             Note,
             None,
-            "sc://spark:15002 runs in local mode, where nothing can end a task",
+            "sc://spark:15002 runs in local mode, where Spark cannot kill a task",
         )],
     ),
     (
@@ -257,7 +257,8 @@ pub(super) const ROWS: &[Row] = &[
             Settings,
             Note,
             None,
-            "of node 3 differs from the cluster's settings, which apply: session.mode is ISOLATED",
+            "of node 3 differs from the cluster's settings, and the cluster's values take precedence: session.mode is \
+             ISOLATED",
         )],
     ),
 ];

@@ -285,7 +285,7 @@ impl Controller {
                     .rest_urls(self.launches.registry.node_id().0);
                 let reason = format!(
                     "its driver has not reached Libra at {} within {} s; can Spark's cluster reach that address? \
-                     libra.node.advertise-http sets it",
+                     To change it, set libra.node.advertise-http",
                     own.join(", "),
                     REPORT_TIMEOUT.as_secs()
                 );

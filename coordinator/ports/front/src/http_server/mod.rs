@@ -87,7 +87,7 @@ async fn serve(
         .await
         .is_err()
     {
-        tracing::warn!("requests were cut off: they did not end in time");
+        tracing::warn!("aborted the requests that did not finish within the shutdown grace period");
     }
     tasks.shutdown().await;
 }

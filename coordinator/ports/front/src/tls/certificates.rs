@@ -38,8 +38,8 @@ pub enum CertificateError {
         source: pem::Error,
     },
     #[error(
-        "libra.tls.{key}: the private key is encrypted, which Libra does not support; allowed: an unencrypted key, as \
-         `openssl pkey -in encrypted.pem -out key.pem` writes it"
+        "libra.tls.{key}: the private key is encrypted, which Libra does not support; allowed: an unencrypted key. To \
+         decrypt the key, run `openssl pkey -in encrypted.pem -out key.pem`"
     )]
     Encrypted { key: &'static str },
     #[error("libra.tls.{certificate} and libra.tls.{key} do not match")]
@@ -54,7 +54,7 @@ pub enum CertificateError {
         source: VerifierBuilderError,
     },
     #[error(
-        "libra.tls.client-ca and libra.tls.node-ca have a CA in common; allowed: a CA for nodes only"
+        "libra.tls.client-ca and libra.tls.node-ca have a CA in common; allowed: separate CAs for clients and nodes"
     )]
     SharedAuthority,
     #[error(
@@ -316,7 +316,7 @@ impl Certificates {
     pub(super) fn warn(&self) {
         if let Some(reason) = &self.refused_because {
             tracing::error!(
-                "other nodes cannot call this one, because they refuse its certificate: {reason}"
+                "other nodes cannot connect to this node, because they refuse its certificate: {reason}"
             );
         }
         let left_ms = self.expires_at_ms.saturating_sub(now_ms());

@@ -178,7 +178,7 @@ fn output(id: BatchId, from: u64, end: &[u8]) -> Markup {
     let text = cut.map_or(&*text, |(_, rest)| rest);
     html! {
         @if text.is_empty() { p.empty { "None yet." } } @else {
-            @if from > 0 { p.muted { "The end of it. The whole output is in the file." } }
+            @if from > 0 { p.muted { "Only the end of the output is shown. Download the file to see all of it." } }
             pre.sql tabindex="0" { (text) }
             p.actions {
                 a.button download={ (id) ".log" } href={ "/api/v1/batches/" (id) "/log" } { "Download" }

@@ -163,12 +163,12 @@ async fn sessions(visit: &Visit) -> Result<Markup, ServiceError> {
         let (default, meaning) = if services.sessions.has_default_per_user(DEFAULT_GROUP) {
             (
                 "default, as in my REST calls",
-                "Both are yours alone. Each keeps its own USE, SET and temporary views.",
+                "Both sessions are private to you. Each keeps its own USE, SET and temporary views.",
             )
         } else {
             (
                 "default, shared by all",
-                "Your own keeps your USE, SET and temporary views. All users share the other one.",
+                "Your own session keeps your USE, SET and temporary views. All users share the default session.",
             )
         };
         return Ok(html! {
@@ -186,7 +186,7 @@ async fn sessions(visit: &Visit) -> Result<Markup, ServiceError> {
             "Session"
             input #session value=(first()) list="sessions" required
                 maxlength="128" pattern="[A-Za-z0-9][A-Za-z0-9._@\\-]*"
-                title="Letters, digits and . _ @ - only. A new name makes a new session.";
+                title="Letters, digits and . _ @ - only. An unused name creates a new session.";
         }
         datalist #sessions { @for name in &names { option value=(name) {} } }
     })

@@ -111,7 +111,8 @@ fn one(visit: &Visit, listing: &Listing, group: &Group) -> Markup {
         h2 { "Members" }
         (listing.show(visit.head.uri(), "members", &members, |it| member_table(visit, &group.name, it)))
         @if !group.external_members.is_empty() {
-            p.muted { "A membership that comes from elsewhere must be changed there. Libra sees it at the user's next login." }
+            p.muted { "Change external memberships at their source, such as LDAP. Libra sees the change at the user's \
+                next login." }
         }
         @if visit.is_admin() { (add_form(Some(&group.name))) }
     }
@@ -145,7 +146,7 @@ fn add_form(group: Option<&str>) -> Markup {
     html! {
         section { div.card #add-members {
             h2 { "Add members" }
-            p.muted { "It counts for their next statement, with the tokens that they have." }
+            p.muted { "The change applies from each user's next statement. No new token is needed." }
             form.fields #fields-of-add-members method="post" action=(group.map_or("/groups".to_owned(), group_path)) autocomplete="off" {
                 @if let Some(group) = group { (hidden("group", group)) } @else {
                     label { "Group" input name="group" required maxlength="256" placeholder="a new or an existing one"; }

@@ -50,8 +50,9 @@ fn row(lock: &TableLock, may_release: bool) -> Markup {
 
 fn release_button(owner: &str) -> Markup {
     let question = format!(
-        "Release all locks of {owner}? Make sure that its process has ended. If it is only paused or cut off, it can delete \
-         the rows of the next writer. Its tables may be half written, and queries will read them again."
+        "Release all locks of {owner}? Make sure that its process has ended. A process that is only paused or \
+         unreachable can resume and delete rows that later statements write. The locked tables become readable \
+         again, but may be half written."
     );
     html! {
         form.inline method="post" action="/locks/release" {
@@ -79,6 +80,6 @@ pub(super) async fn release(
     {
         return Ok(redirect_to("/servers"));
     }
-    let allowed = "a server or a batch that has locks; nothing was changed";
+    let allowed = "a server or batch that holds locks. No locks were released";
     Err(ServiceError::invalid("owner", form.owner, allowed).into())
 }

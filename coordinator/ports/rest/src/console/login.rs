@@ -277,7 +277,7 @@ async fn log_out(
 ) -> Result<Response, Problem> {
     let origin = check_origin(&parts)?;
     let mut query = Query::of(&parts.uri, &["user"]);
-    let opened_by = query.parsed::<UserName>("user", "the user who has opened the page");
+    let opened_by = query.parsed::<UserName>("user", "the name of the user who opened the page");
     query.finish()?;
     let services = api.services();
     match credentials.access(&api).await.caller() {
@@ -362,7 +362,8 @@ fn login_page(api: &Api, next: &NextPage, error: Option<&ServiceError>) -> Respo
                 button { "Log in" }
             }
         } @else {
-            p { "This server knows people by the certificate of their browser, and yours has shown none that counts." }
+            p { "This server authenticates users by client certificate. Your browser did not send a valid \
+                certificate." }
         }
     };
     let status = error.map_or(200, |error| error.code.kind().status);

@@ -41,7 +41,7 @@ pub(crate) async fn explain_outage<F: Future<Output = Response>>(
     let content = html! {
         section.problem role="alert" {
             h1 { "No leader" }
-            p { "Node " (status.node_id) " knows no leader, so it accepts no work and shows no statements." }
+            p { "Node " (status.node_id) " cannot find a leader, so it accepts no work and shows no statements." }
             @if status.checks_tokens_locally { p.muted { "Tokens are " (LOCAL_TOKEN_CHECK) "." } }
             p { a href="" { "Try again" } }
         }

@@ -60,7 +60,8 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         div.columns {
             div {
                 @if running + waiting == 0 { p.card.empty { "No statement is running or waiting." } }
-                @if let Some(others) = others { p.muted #others { "You see only your own statements. Of all users " (others) "." } }
+                @if let Some(others) = others { p.muted #others { "You see only your own statements. Across all \
+                    users, " (others) "." } }
                 (statements("running", "Running", "/statements?state=running", running, &overview.running))
                 (statements("waiting", "Waiting", "/statements?show=waiting", waiting, &overview.waiting))
                 (faults(&visit, since_ms).await?)
@@ -323,7 +324,8 @@ fn numbers(
         div { dt { "Running" } dd {
             (running)
             @if without_slot > 0 {
-                span.muted title="Streaming queries, results that wait for their client, queries that wait to run again" {
+                span.muted title="Streaming queries, and queries that are waiting for a retry or for the client to \
+                    fetch results" {
                     " and " (without_slot) " streaming or paused"
                 }
             }

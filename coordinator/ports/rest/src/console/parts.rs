@@ -23,10 +23,11 @@ const MAX_EXCERPT_CHARS: usize = 200;
 
 /// The note that is shown for a statement that has ended but still keeps its slot.
 pub(super) const SPARK_BUSY: &str =
-    "Spark still computes it. Until that ends, its slot stays taken.";
+    "Spark is still running this statement. Its slot stays in use until its tasks have ended.";
 
 /// The note for a statement that clients see as running, although Spark is gone.
-pub(super) const SPARK_LOST: &str = "It has lost its connection to Spark, and waits for a new one.";
+pub(super) const SPARK_LOST: &str =
+    "The statement has lost its connection to Spark, and is waiting to reconnect.";
 
 /// A point in time. `console.js` converts it to the browser's time zone.
 pub(super) fn time(ms: u64) -> Markup {
@@ -126,26 +127,30 @@ pub(crate) fn waiting(statement: &StatementSnapshot) -> Option<Cow<'static, str>
     let why = match waiting_for.reason() {
         WaitReason::SparkBusy => {
             let jobs = waiting_for.job_ids.join(", ");
-            return Some(format!("Spark still computes {jobs}, though already ended").into());
+            return Some(
+                format!("Spark is still running tasks of {jobs} (already ended in Libra)").into(),
+            );
         }
         WaitReason::Table => return in_use(&format!("table {} is", waiting_for.table)),
         WaitReason::Core => return in_use("the cores are"),
         WaitReason::ServerStarting => return with_message("it needs a new Spark server"),
         WaitReason::GroupAtMax => {
-            return with_message("its server group may not start more servers");
+            return with_message("its server group is not allowed to start more servers");
         }
         WaitReason::Recovery => return with_message("its Spark server was lost during the commit"),
         WaitReason::NoRoom => return with_message("Spark's cluster has no room for a server"),
         WaitReason::Unspecified | WaitReason::Slot => "all slots are taken",
-        WaitReason::PoolLimit => "its pool runs as many statements as it may",
+        WaitReason::PoolLimit => "its pool has reached its limit of running statements",
         WaitReason::EarlierStatement => "an earlier statement of its session has not ended",
-        WaitReason::EqualQuery => "an equal query runs, and this one will get its result",
+        WaitReason::EqualQuery => {
+            "it will reuse the result of an identical query that is still running"
+        }
         WaitReason::PoolPaused => "an administrator has paused its pool",
         WaitReason::SessionStarting => "its session is starting",
         WaitReason::SparkUnreachable if !waiting_for.message.is_empty() => {
             return Some(waiting_for.message.clone().into());
         }
-        WaitReason::SparkUnreachable => "Spark does not answer; Libra goes on trying",
+        WaitReason::SparkUnreachable => "Spark does not answer; Libra keeps retrying",
     };
     Some(why.into())
 }

@@ -70,7 +70,7 @@ fn explanation(job: JobId, profile: &Profile) -> Markup {
                 }
             }
             p.muted {
-                "Spark computes some steps together, and measures only their common time. Others run at the same time."
+                "Spark fuses some steps and measures only their combined time. Steps can also run in parallel."
             }
         }
     }

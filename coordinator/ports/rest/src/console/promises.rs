@@ -19,7 +19,8 @@ pub(super) async fn section(visit: &Visit) -> Result<Markup, ServiceError> {
     Ok(html! {
         section #promises {
             h2 { "Promises" }
-            p.muted { "Which of Libra's guarantees hold on each server, given its committer, file systems and table formats." }
+            p.muted { "Libra's guarantees on each server. They depend on the server's committer, file systems and \
+                table formats." }
             @match promises.as_deref() {
                 None => p.waiting { "A Spark server did not answer in time. " code { "libra admin doctor" } " checks each server." },
                 Some([]) => p.empty { "No server is running." },

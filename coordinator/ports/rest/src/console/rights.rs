@@ -57,7 +57,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         @if !missing.is_empty() { (missing_rights(&missing, back)) }
         section #grants {
             h2 { "Grants " span.muted { (granted.len()) } }
-            p.muted { "Owners and administrators need no grant. The page of a table names them too." }
+            p.muted { "Owners and administrators need no grant. A table's page shows who has access to it." }
             form.search #find-grants method="get" action="/rights" {
                 label { "Object" input name="object" value=[&object] placeholder="part of a name"; }
                 label { "Granted to" input name="to" value=[&to] placeholder="user or group"; }
@@ -95,7 +95,8 @@ pub(super) fn unless_enforced(visit: &Visit) -> Markup {
     html! {
         @if !visit.api.services().rights.checks_rights(&visit.caller) {
             p.waiting {
-                "Rights are not enforced: everybody may read and change all tables. Grants count once the setting "
+                "Rights are not enforced: everybody may read and change all tables. Grants take effect once the \
+                 setting "
                 code { "rights" } " is " code { "on" } "."
             }
         }
@@ -162,8 +163,10 @@ fn missing_rights(missing: &[ListedGrant], back: Option<&str>) -> Markup {
         section #missing {
             h2 { "Missing rights " span.muted { (missing.len()) } }
             p.muted {
-                "Statements needed these rights, and their users do not have them. Some refusals are right."
-                @if missing.len() > MISSING_ROWS { " These are the latest. The search below finds the others." }
+                "Statements needed these rights, but their users do not have them. Review each right before you \
+                 grant it."
+                @if missing.len() > MISSING_ROWS { " Only the latest are shown. Use the search below to find the \
+                    others." }
             }
             table.stacked {
                 (head(&columns[..4 + usize::from(back.is_some())]))

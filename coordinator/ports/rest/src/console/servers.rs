@@ -48,7 +48,8 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         }
         @if has_stuck_lock { (locks::section(&visit, &locks)) }
         @for it in &groups { (group(&visit, it, &statuses, only.is_some())) }
-        p.muted { code { "libra admin server-groups" } " creates and changes server groups. A pool names its group." }
+        p.muted { code { "libra admin server-groups" } " creates and changes server groups. Each pool specifies its \
+            server group." }
         @if !has_stuck_lock { (locks::section(&visit, &locks)) }
         (promises::section(&visit).await?)
         section #coordinators { h2 { "Coordinators" } (nodes(&cluster(services.cluster.cluster()).nodes)) }

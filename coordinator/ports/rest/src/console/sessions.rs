@@ -108,7 +108,7 @@ pub(super) async fn show(SessionPath(id): SessionPath, visit: Visit) -> Result<R
         @if !session.resets.is_empty() {
             section {
                 h2 { "Resets" }
-                p.muted { "The session lost its Spark session, with its temporary views, and got a new one." }
+                p.muted { "At each reset, Libra replaced a lost Spark session. Its temporary views were lost too." }
                 ul { @for reset in session.resets.iter().rev() { li { (time(reset.at.millis())) ": " (reset.reason) } } }
             }
         }

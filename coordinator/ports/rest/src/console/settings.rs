@@ -16,7 +16,8 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let may_change = visit.is_admin();
     let content = html! {
         h1 { "Settings" }
-        p.muted { "They hold on all nodes at once. A file counts only at the first start of a cluster." }
+        p.muted { "Changes apply to all nodes at once. The configuration file sets these values only at the cluster's \
+            first start." }
         section.settings { @for setting in &settings { (row(setting, may_change && !is_fixed(&setting.name))) } }
     };
     Ok(visit.page("Settings", "/settings", &content))
@@ -43,7 +44,7 @@ fn row(setting: &Setting, may_change: bool) -> Markup {
                 p.muted {
                     "Default: " (setting.default_value) ". "
                     @if may_change { "Allowed: " (setting.allowed) "." }
-                    @if is_fixed(name) { "Stays as it was when the cluster was made." }
+                    @if is_fixed(name) { "Cannot be changed after the cluster is created." }
                 }
                 @if setting.differs_from_file() {
                     p.differs { "The file of this node says " (setting.file) "." }

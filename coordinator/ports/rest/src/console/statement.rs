@@ -108,15 +108,17 @@ pub(super) async fn show(path: StatementPath, visit: Visit) -> Result<Response, 
         (progress(&statement, others, sees_all))
         (sender(record))
         @if record.attempts > 1 { p #attempts { "Its first Spark server was lost. This is the second attempt." } }
-        @if record.recovered { p #recovered { "Its Spark server was lost. Libra has found the commit in the table's log." } }
+        @if record.recovered {
+            p #recovered { "Its Spark server was lost, but the table's log shows that the write was committed." }
+        }
         (streams::section(&visit, &view.job_id, &view.streams).await?)
         @if view.reused.is_some() {
             p #reuse {
                 @if record.is_shortcut_hit() { "The coordinators answered this query without Spark." } @else { "Spark did not run this query." }
                 " It got the result of "
-                @if let Some(job) = &view.reused_from { (job_link(job)) } @else { "an equal query" }
+                @if let Some(job) = &view.reused_from { (job_link(job)) } @else { "an identical query" }
                 @if let Some(age) = view.result_age_seconds { (format!(". The result was {age:.0} s old, which its pool allows.")) }
-                @else { ", because nothing that it reads has changed." }
+                @else { ", because its input data has not changed." }
                 @if let Some(usage) = &statement.usage { " That saved " (duration(usage.saved_core_ms)) " of core time." }
             }
         } @else if has_run { (profile::section(statement.job(), profile.as_ref())) }
@@ -166,7 +168,8 @@ fn policies(statement: &StatementSnapshot) -> Markup {
         section.about #policies {
             h2 { "Policies" }
             (facts(&known))
-            p.muted { "Libra keeps no counts of this statement's bytes, tasks and steps, because they would tell about hidden rows." }
+            p.muted { "Libra does not keep this statement's byte, task and step metrics, because they could reveal \
+                information about hidden rows." }
         }
     }
 }
@@ -218,7 +221,7 @@ fn progress(statement: &StatementSnapshot, others: Option<String>, sees_all: boo
                     @if let Some(others) = others { " Now " (others) ". " }
                     @if sees_all { a href="/statements?state=running" { "What runs now" } }
                     @if statement.waiting_for.as_ref().is_some_and(|it| it.reason() == WaitReason::Slot) {
-                        small { "A Spark server runs only a set number of statements at once. Each of them takes one slot until it ends." }
+                        small { "A Spark server has a fixed number of slots. Each running statement takes one slot." }
                     }
                 }
             }
@@ -320,7 +323,7 @@ fn table(job: JobId, result: &StatementResult) -> Markup {
     let cells = result.rows.as_ref().map(Rows::cells).unwrap_or_default();
     let shown = cells.len() as u64;
     html! {
-        @if result.truncated { p.muted { "The result was cut at a limit: there were more rows." } }
+        @if result.truncated { p.muted { "The result was truncated at a limit: the query has more rows." } }
         @if let Some(text) = single_text(result, &cells) {
             pre.alone tabindex="0" { (text) }
         } @else if !result.schema.is_empty() {
@@ -472,7 +475,7 @@ pub(super) async fn xlsx(
     let rows = reader.row_count();
     if rows > MAX_SHEET_ROWS {
         let message = format!(
-            "the result has {rows} rows, and an Excel sheet can have {MAX_SHEET_ROWS}: download it as CSV"
+            "the result has {rows} rows, but an Excel sheet holds at most {MAX_SHEET_ROWS}: download it as CSV"
         );
         return Err(ServiceError::new(ErrorCode::NotAcceptable, message).into());
     }

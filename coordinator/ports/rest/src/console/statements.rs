@@ -100,22 +100,17 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
             (streams::table(&streams::furthest_behind_first(&visit).await?))
         },
         ListView::Longest => {
-            let services = visit.api.services();
-            let longest =
-                services
-                    .statements
-                    .longest_statements(&visit.caller, &search.filter, PAGE_ROWS);
-            statements(&longest.await?)
+            let service = &visit.api.services().statements;
+            let page =
+                service.longest_statements(&visit.caller, &search.filter, search.after, PAGE_ROWS);
+            let page = page.await?;
+            html! { (statements(&page.statements)) (page_links(uri, &search, page.next, page.is_partial)) }
         }
         ListView::Users => {
-            let services = visit.api.services();
-            run_times(
-                uri,
-                &services
-                    .statements
-                    .run_times(&visit.caller, &search.filter, MAX_USERS)
-                    .await?,
-            )
+            let service = &visit.api.services().statements;
+            let sums = service.run_times(&visit.caller, &search.filter, search.after, MAX_USERS);
+            let sums = sums.await?;
+            html! { (run_times(uri, &sums.users)) (page_links(uri, &search, sums.next, sums.next.is_some())) }
         }
     };
     let link = |name, view| {
@@ -141,7 +136,7 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
             }
         }
         (form(uri, &search, &pools.collect::<Vec<_>>(), visit.role() != Role::User))
-        @if let Some(others) = others { p.muted { "Of all users " (others) "." } }
+        @if let Some(others) = others { p.muted { "Across all users, " (others) "." } }
         section { (found) }
     };
     Ok(visit.page("Statements", "/statements", &content))
@@ -166,7 +161,7 @@ async fn newest(visit: &Visit, search: &Search) -> Result<Markup, ServiceError> 
             h2 { "Batches" }
             (super::batches::table(&batches))
         }
-        (page_links(visit.head.uri(), search, page.next))
+        (page_links(visit.head.uri(), search, page.next, page.is_partial))
     })
 }
 
@@ -190,16 +185,30 @@ async fn selected(
     if page.statements.len() > PAGE_ROWS {
         page.statements.truncate(PAGE_ROWS);
         page.next = page.statements.last().map(StatementSnapshot::job);
+        page.is_partial = false;
     }
-    Ok(html! { (statements(&page.statements)) (page_links(visit.head.uri(), search, page.next)) })
+    Ok(
+        html! { (statements(&page.statements)) (page_links(visit.head.uri(), search, page.next, page.is_partial)) },
+    )
 }
 
-fn page_links(uri: &Uri, search: &Search, next: Option<JobId>) -> Markup {
+/// `is_partial` says that the search has stopped at its time limit.
+fn page_links(uri: &Uri, search: &Search, next: Option<JobId>, is_partial: bool) -> Markup {
+    let is_ranking = matches!(search.view, ListView::Longest | ListView::Users);
     html! {
+        @if is_partial || (is_ranking && search.after.is_some()) {
+            p #partial role="status" {
+                @if is_partial { "The search stopped at its time limit. " }
+                "This page covers only the statements"
+                @if let Some(oldest) = next { " from " (oldest) }
+                @if let Some(after) = search.after { " before " (after) } @else { " on" }
+                ". To see all on one page, choose a shorter period."
+            }
+        }
         nav.pages aria-label="More" {
             @if search.after.is_some() { a href=(with_parameters(uri, &[("after", "")])) { "Newest" } }
             @if let Some(next) = next {
-                a rel="next" href=(with_parameters(uri, &[("after", &next.to_string())])) { "Older statements" }
+                a rel="next" href=(with_parameters(uri, &[("after", &next.to_string())])) { @if is_partial { "Continue the search" } @else { "Older statements" } }
             }
         }
     }
@@ -208,7 +217,7 @@ fn page_links(uri: &Uri, search: &Search, next: Option<JobId>) -> Markup {
 fn run_times(uri: &Uri, users: &[RunTime]) -> Markup {
     let total_ms: u64 = users.iter().map(|it| it.ran_ms).sum();
     html! {
-        p.muted { "Only statements that have ended count. The field Text has no effect here." }
+        p.muted { "Only finished statements are counted. The Text filter has no effect here." }
         @if users.is_empty() { p.empty { "No statements." } } @else {
             table {
                 (head(&[
@@ -219,7 +228,7 @@ fn run_times(uri: &Uri, users: &[RunTime]) -> Markup {
                     @for user in users {
                         @let share = percent(user.ran_ms, total_ms);
                         tr id={ "user-" (user.user) } {
-                            td { a href=(with_parameters(uri, &[("user", &user.user), ("show", "")])) { (user.user) } }
+                            td { a href=(with_parameters(uri, &[("user", &user.user), ("show", ""), ("after", "")])) { (user.user) } }
                             td.wide { (bar(&format!("{share:.0} %"), &[("running", share)])) }
                             td.number { (duration(user.ran_ms)) }
                             td.number { (user.statements) }

@@ -48,7 +48,7 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
         (unless_enforced(&visit))
         (owners(&rights))
         @if rights.has_ranger {
-            p.waiting #ranger { (RANGER_DECIDES) ". Look there for who may read it, and for its row filters and masks." }
+            p.waiting #ranger { (RANGER_DECIDES) ". See Ranger for this table's readers, row filters and masks." }
         } @else {
             (readers(&rights, &uri, user.trim(), &listing))
             (grants_on(&rights, visit.is_admin()))
@@ -75,9 +75,10 @@ fn owners(rights: &ObjectRights) -> Markup {
     html! {
         section #owner {
             @match rights.exists {
-                None => p.waiting { "No Spark server tells the owner now. The owner may read it too, and is missing below." },
+                None => p.waiting { "No Spark server can report the owner right now. The owner also has read access, \
+                    but is not listed below." },
                 Some(false) => p.waiting {
-                    "Spark has nothing of this name. Is the schema right? "
+                    "Spark has no object with this name. Check the schema name. "
                     a href=(path_with("/rights", "object", last_part)) { "Search the grants for " (last_part) }
                 },
                 Some(true) if !rights.owners.iter().any(is_object) => p.muted { "The catalog records no owner." },
@@ -118,7 +119,8 @@ fn readers(rights: &ObjectRights, uri: &Uri, user: &str, listing: &Listing) -> M
             }
             (listing.links(uri, "users", matching.len()))
             @if rights.is_complete {
-                p.muted { "Others can get its rows through a view, or if they were granted CODE, or PATH on its files." }
+                p.muted { "Other users can still read this table through a view, with the CODE right, or with the \
+                    PATH right on its files." }
             }
         }
     }
@@ -153,7 +155,7 @@ fn policies(rights: &ObjectRights) -> Markup {
         section #policies {
             h2 { @if rights.is_complete { "Policies " } @else { "Policies that concern you " } span.muted { (rights.policies.len()) } }
             table.stacked {
-                (head(&[("Name", ""), ("Rule", ""), ("Binds", ""), ("Except", ""), ("Author", "")]))
+                (head(&[("Name", ""), ("Rule", ""), ("Applies to", ""), ("Except", ""), ("Author", "")]))
                 tbody { @for policy in rights.policies.iter().take(PAGE_ROWS) { tr {
                     td data-label="Name" { span {
                         (policy.name) @if !is_table { " on " a href=(table_path(&policy.table)) { (policy.table) } }
@@ -162,14 +164,15 @@ fn policies(rights: &ObjectRights) -> Markup {
                         (policy.kind.replace('_', " ")) " " (policy.columns.join(", "))
                         @if !policy.expression.is_empty() { " " code { (policy.expression) } }
                     } }
-                    td data-label="Binds" { (policy.to.join(", ")) }
+                    td data-label="Applies to" { (policy.to.join(", ")) }
                     td data-label="Except" { (policy.except.join(", ")) }
                     td data-label="Author" { (policy.author) }
                 } } }
             }
             p.muted {
                 @if rights.policies.len() > PAGE_ROWS { "These are the first " (PAGE_ROWS) ". SHOW POLICIES lists all. " }
-                "Owners and administrators are free. CODE, and PATH on the table's files, get around policies."
+                "Policies do not apply to owners and administrators. Users with the CODE right, or the PATH right on \
+                 the table's files, can bypass policies."
             }
         }
     }

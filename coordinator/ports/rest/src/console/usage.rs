@@ -72,9 +72,9 @@ pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
         section #sums { (table(word, by != Grouping::UserGroup, &usage.sums)) }
         p.muted {
             @if usage.sums.len() > MAX_ROWS { "These are the first " (MAX_ROWS) " of " (usage.sums.len()) ". The download has all. " }
-            @if by == Grouping::UserGroup { "Users in several groups count in each, by today's membership. " }
-            @if by == Grouping::Stored(UsageBy::Tag) { "A statement counts for each of its tags. " }
-            "A statement counts some seconds after its end. Libra's plug-in in Spark measures it. "
+            @if by == Grouping::UserGroup { "A user's usage is counted in each group that the user belongs to today. " }
+            @if by == Grouping::Stored(UsageBy::Tag) { "A statement with several tags is counted under each tag. " }
+            "Usage appears a few seconds after a statement ends. Libra's Spark plug-in measures it. "
             a href={ "/usage.csv" (with_parameters(uri, &[("since", &since)])) } download="usage.csv" { "Download as CSV" }
         }
         (reuse(&summary))

@@ -25,7 +25,7 @@ pub(super) async fn list(visit: Visit) -> Result<Response, Problem> {
     let content = html! {
         h1 { "Users" }
         (authentication_note(&visit))
-        p.muted { "A user is listed from their first token, group or request on." }
+        p.muted { "Users appear here once they get a token, join a group or send a request." }
         (listing.search_form("/users", "name, group, role or state"))
         (listing.show(visit.head.uri(), "users", &users, table))
     };
@@ -94,7 +94,8 @@ pub(super) fn authentication_note(visit: &Visit) -> Markup {
         @if visit.caller.identity().is_none() {
             p.waiting {
                 "Authentication is off: everybody may do everything here, without a token. "
-                "Users, groups and tokens count once " code { "libra.security.authentication" } " has " code { "token" } "."
+                "Users, groups and tokens take effect \
+                 once " code { "libra.security.authentication" } " has " code { "token" } "."
             }
         }
     }

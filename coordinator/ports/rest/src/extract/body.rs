@@ -77,11 +77,7 @@ impl FromRequest<Api> for NoBody {
             return Ok(Self);
         }
         let shown = String::from_utf8_lossy(text);
-        Err(Problem::invalid(
-            "body",
-            shown,
-            "nothing: this request has no body",
-        ))
+        Err(Problem::invalid("body", shown, "an empty body"))
     }
 }
 
@@ -111,7 +107,7 @@ async fn read(request: Request, api: &Api) -> Result<Bytes, Problem> {
         );
         Problem::new(
             ErrorCode::BodyTooLarge,
-            format!("the body has {value}, at most {limit} bytes are allowed"),
+            format!("the body has {value}; the limit is {limit} bytes"),
         )
         .with_errors(vec![FieldError::new(
             "body",

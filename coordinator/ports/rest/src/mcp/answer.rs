@@ -24,7 +24,8 @@ impl From<ServiceError> for Answer {
         let message = match error.outcome_unknown {
             // The usual message speaks of a header.
             true => {
-                "no leader answered, and the statement may have been accepted. The very same call never writes twice"
+                "Libra's leader did not answer, but may have accepted the statement. An identical retry is safe: it \
+                 never writes twice"
             }
             false => &error.message,
         };
@@ -135,7 +136,8 @@ fn replay_notice(Bookmark { job, is_replay, .. }: Bookmark) -> String {
         return String::new();
     }
     format!(
-        "not run again: an equal call has started {job}. To run it once more on purpose, add \"again\": \"{job}\".\n"
+        "not run again: an identical call already started {job}. To \
+         run it once more on purpose, add \"again\": \"{job}\".\n"
     )
 }
 
@@ -151,7 +153,7 @@ fn failure(record: &StatementRecord) -> String {
         Written::No => ", and has written nothing (written: no)",
         Written::Yes => ", but has changed data, so do not repeat it (written: yes)",
         Written::Unknown => {
-            ", but may have changed data, so look before you repeat it (written: unknown)"
+            ", but may have changed data, so check the data before you repeat it (written: unknown)"
         }
     };
     format!(

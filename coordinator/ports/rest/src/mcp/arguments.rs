@@ -84,7 +84,7 @@ impl Arguments {
                     number.map_or_else(|| value.clone(), Value::from),
                 );
             } else if CLIENT_ARGUMENTS.contains(&plain.as_str()) {
-                tracing::trace!(name, "an argument of the client is ignored");
+                tracing::trace!(name, "ignoring a client-specific argument");
             } else if only_reads && !REFUSED_PARTS.iter().any(|it| plain.contains(it)) {
                 ignored.push(name.clone());
             } else {

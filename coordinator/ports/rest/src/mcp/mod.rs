@@ -188,7 +188,7 @@ async fn authenticate(
     if api.services().core.options().config.mcp == McpMode::Off {
         return Err(Problem::new(
             ErrorCode::NotFound,
-            "the endpoint for agents is off (libra.mcp)",
+            "the MCP endpoint is off (libra.mcp)",
         ));
     }
     let mut credentials = RequestCredentials::of(parts);

@@ -19,8 +19,7 @@ pub(super) const RESOURCE_METADATA_PATH: &str = "/.well-known/oauth-protected-re
 
 pub(super) async fn document(State(api): State<Api>, parts: Parts) -> Result<Json<Value>, Problem> {
     let Some((issuer, resource)) = issuer(&api).zip(url(&parts, MCP_PATH)) else {
-        let message =
-            "/mcp has no OAuth: it is off (libra.mcp), or libra.security.authentication lacks jwt";
+        let message = "OAuth is not available for /mcp: libra.mcp is off, or libra.security.authentication does not include jwt";
         return Err(Problem::new(ErrorCode::NotFound, message));
     };
     Ok(Json(
@@ -70,7 +69,8 @@ pub(super) fn challenge(api: &Api, parts: &Parts, mut error: ServiceError) -> Pr
     };
     if audience(api, parts).is_none() {
         error.message.push_str(
-            ". This URL counts as a token's audience only if libra.http.hosts has its host, and its port is the default or the node's",
+            ". This URL is not accepted as a token audience: its host must be in libra.http.hosts, and its port must \
+             be the default port or this node's port",
         );
     }
     Problem::from(error).with_header(header::WWW_AUTHENTICATE, value)

@@ -29,8 +29,8 @@ use super::{Api, actuator, routes};
     info(
         title = "Libra",
         description = "Runs SQL statements in parallel on Spark Connect, even if a coordinator \
-                       fails. With each request, a proxy or an administrator can name the user for whom it \
-                       acts: in the header `X-Libra-User`, or in the query parameter `doAs`."
+                       fails. A proxy or an administrator can run a request as another user: set the header \
+                       `X-Libra-User` or the query parameter `doAs`."
     ),
     components(schemas(ProblemBody))
 )]
@@ -46,7 +46,7 @@ const COMMON_RESPONSES: [(&str, &str); 11] = [
     ("414", "The URI is too long"),
     (
         "429",
-        "Too many requests at once, or too many of them are yours",
+        "Too many concurrent requests, in total or for this user",
     ),
     ("431", "The headers are too long"),
     ("500", "Internal error"),

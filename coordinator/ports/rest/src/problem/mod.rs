@@ -62,7 +62,7 @@ impl Problem {
 
     /// The problem for a body that was not complete.
     pub fn cut_off_body() -> Self {
-        let detail = "the body ended before its length was reached";
+        let detail = "the request body is incomplete";
         Self::new(ErrorCode::InvalidRequest, detail)
     }
 
@@ -72,7 +72,7 @@ impl Problem {
             StatusCode::NOT_FOUND => (ErrorCode::NotFound, "there is nothing at this path"),
             StatusCode::METHOD_NOT_ALLOWED => (
                 ErrorCode::MethodNotAllowed,
-                "the header `Allow` names the methods of this path",
+                "this path does not support the method; the header `Allow` lists the supported methods",
             ),
             StatusCode::NOT_ACCEPTABLE => (ErrorCode::NotAcceptable, "no acceptable format"),
             StatusCode::PAYLOAD_TOO_LARGE => (ErrorCode::BodyTooLarge, "the body is too long"),
@@ -81,7 +81,7 @@ impl Problem {
             }
             status if status.is_client_error() => (
                 ErrorCode::InvalidRequest,
-                "the request is not valid HTTP for this path; /swagger-ui shows the valid requests",
+                "the request is not valid for this path; /swagger-ui shows the valid requests",
             ),
             _ => (ErrorCode::Internal, "internal error"),
         };

@@ -42,7 +42,7 @@ const TEXT_TYPE: &str = "text/plain; charset=utf-8";
         (status = 201, description = "The batch was accepted", body = Batch,
             headers(("Location" = String, description = "Its URL"))),
         (status = 409, description = "No Spark cluster runs batches"),
-        (status = 410, description = "The batch of this Idempotency-Key is no longer kept"),
+        (status = 410, description = "The batch for this Idempotency-Key has expired"),
         (status = 422, description = "The Idempotency-Key was used with another body"),
         (status = 429, description = "A limit is reached"),
     ))]
@@ -140,7 +140,7 @@ pub(crate) async fn get(
         ("attempt" = Option<u32>, Query, minimum = 1,
             description = "Only the output of this attempt; all attempts by default"),
         ("follow" = Option<bool>, Query,
-            description = "Go on until the batch has ended, as `tail -f` does"),
+            description = "Stream the output until the batch ends, like `tail -f`"),
     ),
     responses(
         (status = 200, description = "The output", content(

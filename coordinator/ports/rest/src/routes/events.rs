@@ -51,7 +51,7 @@ pub(crate) struct EventBody {
             body = EventBody, content_type = "text/event-stream"),
         (status = 204, description = "The event `end` was already sent: do not reconnect"),
         (status = 404, description = "No such statement"),
-        (status = 429, description = "Too many open streams, or too many of them are yours"),
+        (status = 429, description = "Too many open streams, in total or for this user"),
     ))]
 pub(crate) async fn get(
     State(api): State<Api>,

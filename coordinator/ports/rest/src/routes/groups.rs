@@ -61,8 +61,8 @@ pub(crate) async fn add(
 /// Removes a user from a group. It counts for the user's next statement.
 #[utoipa::path(delete, path = "/api/v1/groups/{group}/members/{user}", operation_id = "removeMember", tag = "users",
     responses(
-        (status = 200, description = "The user is no member", body = ChangeGroupResponse),
-        (status = 409, description = "The group comes from elsewhere, or the caller would be no admin"),
+        (status = 200, description = "The user is no longer a member", body = ChangeGroupResponse),
+        (status = 409, description = "The membership is managed externally, or the caller would lose the admin role"),
     ))]
 pub(crate) async fn remove(
     State(api): State<Api>,

@@ -39,7 +39,7 @@ pub(crate) async fn get(NoQuery(caller): NoQuery) -> Result<Response, Problem> {
     responses(
         (status = 200, description = "The new token", body = LoginToken),
         (status = 401, description = "No valid credential"),
-        (status = 403, description = "The credential is no Kerberos ticket, or the request names another user"),
+        (status = 403, description = "The credential is not a Kerberos ticket, or the request names another user"),
     ))]
 pub(crate) async fn token(
     State(api): State<Api>,

@@ -41,10 +41,10 @@ const MAX_ROWS: u64 = i64::MAX.unsigned_abs();
         ("offset" = Option<u64>, Query, description = "The first row (JSON and CSV)"),
         ("limit" = Option<u64>, Query, minimum = 1,
             description =
-                "The most rows to return. JSON: up to 10000, by default 1000. CSV: any number, by \
+                "Maximum number of rows to return. JSON: up to 10000, by default 1000. CSV: any number, by \
                  default all"),
         ("follow" = Option<bool>, Query, description =
-            "Also of a statement that has not ended: the rows so far, then the others as they come (not JSON)"),
+            "Stream the rows as they arrive, even if the statement is still running (not for JSON)"),
         ("bigint" = Option<String>, Query, description = "`string`: bigints as strings (JSON)"),
     ),
     responses(

@@ -22,12 +22,12 @@ const MAX_WARNING_CHARS: usize = 1_000;
 #[utoipa::path(get, path = "/api/v1/rights", operation_id = "listRights", tag = "rights",
     params(
         ("user" = Option<String>, Query, example = "bob", description =
-            "Only the rights of this user, also those of the user's groups and of everyone"),
+            "Only this user's rights, including rights granted to the user's groups or to everyone"),
         ("object" = Option<String>, Query, example = "spark_catalog.sales.orders", description =
-            "Only the rights on this object, also those on the schema, catalog or folder that contains it"),
+            "Only the rights on this object, including rights on its parent schema, catalog or folder"),
         ("missing" = Option<bool>, Query, description =
-            "List the rights that statements lacked while `rights` was `report` or `on`, and that nobody has \
-             granted since"),
+            "List the rights that statements needed and that are still not granted. Libra records them while `rights` \
+             is `report` or `on`"),
     ),
     responses((status = 200, description = "The grants", body = ListGrantsResponse)))]
 pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
@@ -50,11 +50,13 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 #[utoipa::path(get, path = "/api/v1/rights/reasons", operation_id = "explainRights", tag = "rights",
     params(
         ("user" = Option<String>, Query, example = "bob", description =
-            "Default: the caller. Admins and viewers may ask about all users, and owners for their object"),
+            "The user to check; the caller by default. Admins and viewers may check any user. An owner may check \
+             any user's rights on the owner's objects"),
         ("object" = Option<String>, Query, example = "spark_catalog.sales.orders", description =
-            "Only rights on this object. Without it, Spark searches all catalogs for what the user owns"),
+            "Only rights on this object. By default all objects: Spark then searches every catalog for objects \
+             that the user owns"),
         ("right" = Option<String>, Query, example = "SELECT", description =
-            "Only what gives this right on the object. Then the answer has `allowed`"),
+            "Only the reasons for this right on the object. The response then includes `allowed`"),
     ),
     responses((status = 200, description = "The reasons", body = RightsOfUser)))]
 pub(crate) async fn reasons(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
@@ -82,7 +84,8 @@ pub(crate) async fn reasons(State(api): State<Api>, head: Head) -> Result<Respon
         ("table" = Option<String>, Query, example = "spark_catalog.hr.pay", description =
             "Only the policies of this table, or of the tables in this schema or catalog"),
         ("user" = Option<String>, Query, example = "bob", description =
-            "Only those that bind this user. Admins and viewers may ask about all users, and owners for their table"),
+            "Only policies that apply to this user. Admins and viewers may ask about any user. Owners may too, for \
+             their own tables"),
     ),
     responses((status = 200, description = "The policies", body = PolicyList)))]
 pub(crate) async fn policies(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
@@ -137,9 +140,11 @@ pub(crate) async fn grant(
     ),
     request_body = Option<RightRequest>,
     responses(
-        (status = 204, description = "Revoked, or nothing gave the right",
-            headers(("Libra-Warning" = String, description = "Says so if there was no such grant, or if the right stays"))),
-        (status = 409, description = "There is no such grant. The error names what still gives the right, or the unknown name"),
+        (status = 204, description = "Revoked, or the user did not have the right",
+            headers(("Libra-Warning" = String, description = "Sent if the grant did not exist, or if the user still \
+                has the right"))),
+        (status = 409, description = "There is no such grant. The error says why the user still has the right, or \
+            which name is unknown"),
     ))]
 pub(crate) async fn revoke(
     State(api): State<Api>,

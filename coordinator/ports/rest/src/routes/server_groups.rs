@@ -76,10 +76,10 @@ pub(crate) async fn put(
     tag = "server groups",
     params(
         ("force" = Option<bool>, Query, description =
-            "Sessions leave the old servers even if they lose something, and streaming queries are cancelled"),
+            "Move sessions off the old servers even if they lose state, and cancel streaming queries"),
     ),
     responses(
-        (status = 200, description = "The servers will be replaced, if there are any", body = ReplaceServersResponse),
+        (status = 200, description = "Any shared and spare servers will be replaced", body = ReplaceServersResponse),
         (status = 404, description = "No such server group"),
     ))]
 pub(crate) async fn replace(
@@ -108,7 +108,7 @@ pub(crate) async fn replace(
     responses(
         (status = 204, description = "Deleted"),
         (status = 404, description = "No such server group"),
-        (status = 409, description = "A pool names the group, or it has statements"),
+        (status = 409, description = "A pool uses the group, or the group still has statements"),
     ))]
 pub(crate) async fn delete(
     State(api): State<Api>,

@@ -33,9 +33,9 @@ const PATH: &str = "/api/v1/sessions";
     responses(
         (status = 201, description = "Created", body = Session,
             headers(("Location" = String, description = "Its URL"))),
-        (status = 409, description = "The id is taken, or the mode is SHARED"),
+        (status = 409, description = "The session id is already in use, or `session.mode` is SHARED"),
         (status = 422, description = "The Idempotency-Key was used with another body"),
-        (status = 429, description = "The limit of sessions is reached, or your share of it"),
+        (status = 429, description = "The session limit is reached, in total or for this user"),
     ))]
 pub(crate) async fn create(
     State(api): State<Api>,
@@ -96,7 +96,7 @@ pub(crate) async fn list(State(api): State<Api>, head: Head) -> Result<Response,
 #[utoipa::path(get, path = "/api/v1/sessions/{sessionId}/server", operation_id = "getServerOfSession", tag = "sessions",
     responses(
         (status = 200, description = "The server", body = Server),
-        (status = 404, description = "No such session, or it has no server now"),
+        (status = 404, description = "No such session, or it is not on a Spark server now"),
     ))]
 pub(crate) async fn server(
     State(api): State<Api>,

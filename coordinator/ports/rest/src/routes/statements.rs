@@ -44,10 +44,11 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(10);
         ("Idempotency-Key" = Option<String>, Header, description =
             super::IDEMPOTENCY_KEY_HELP),
         ("X-Libra-User" = Option<String>, Header, description = "The user as whom the request runs"),
-        ("X-Libra-Reuse" = Option<bool>, Header, description = "`false`: Spark runs the query, even if Libra has its result"),
+        ("X-Libra-Reuse" = Option<bool>, Header, description =
+            "`false`: Spark runs the query, even if its result is cached"),
         ("X-Libra-Client-Session" = Option<String>, Header, pattern = "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", description =
-            "A UUID that your program has chosen: its statements run in a Spark session of their own, instead of in the \
-             session of the path. The answer names that session; close it at the end"),
+            "A UUID chosen by your program. Statements with this UUID run in a separate Spark session, not in the \
+             session in the URL. The response names that session; close it when you are done"),
     ),
     request_body = SubmitRequest,
     responses(
@@ -57,7 +58,7 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(10);
             headers(("Location" = String, description = "Its URL"))),
         (status = 404, description = "No such session"),
         (status = 409, description = "The session is closing or has failed"),
-        (status = 410, description = "The statement of this Idempotency-Key is no longer kept"),
+        (status = 410, description = "The statement for this Idempotency-Key has expired"),
         (status = 413, description = "Body or text too long"),
         (status = 422, description = "The Idempotency-Key was used with another body"),
         (status = 429, description = "A limit is reached"),
@@ -155,6 +156,8 @@ pub(crate) async fn list_of_session(
 
 /// Lists the statements of all sessions, newest first, without rows.
 ///
+/// A search for a text stops after about half a second. Its page can then be short or empty, and `next` continues it.
+///
 /// With `Accept: application/x-ndjson` the answer has all matching statements, or the first `limit` of them, each as a
 /// line of JSON. Spark reads such a file with `spark.read.json`.
 #[utoipa::path(get, path = "/api/v1/statements", operation_id = "listStatements", tag = "statements",
@@ -199,8 +202,8 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
         .statements(&caller, &filter, after, count);
     let page = listing.await?;
     if form == JSON_LINES {
-        let all_pages = limit.is_none();
-        let lines = lines(api.services().clone(), caller, filter, page, all_pages);
+        let wanted = limit.map_or(usize::MAX, |_| count);
+        let lines = lines(api.services().clone(), caller, filter, page, wanted);
         let content_type = [(header::CONTENT_TYPE, JSON_LINES)];
         let response = (content_type, Body::from_stream(lines)).into_response();
         return Ok(response);
@@ -220,15 +223,15 @@ async fn list(api: &Api, head: &Head, of_session: Option<SessionId>) -> Result<R
     Ok(Json(view).into_response())
 }
 
-/// Sends a list of statements as JSON lines. Sends the page `first`, and all later pages if `all_pages` is true.
+/// Sends a list of statements as JSON lines. Sends the page `first`, and later pages until it has `wanted` statements.
 fn lines(
     services: Services,
     caller: Caller,
     filter: StatementFilter,
     first: StatementPage,
-    all_pages: bool,
+    wanted: usize,
 ) -> impl Stream<Item = Result<Vec<u8>, ServiceError>> {
-    stream::try_unfold(Some(first), move |page| {
+    stream::try_unfold((Some(first), wanted), move |(page, wanted)| {
         let (services, filter) = (services.clone(), filter.clone());
         // A new deadline for each page, because the whole list may take longer than a normal request.
         let deadline = Instant::now() + PAGE_TIMEOUT;
@@ -243,9 +246,10 @@ fn lines(
                 serde_json::to_writer(&mut lines, &view).map_err(ServiceError::internal)?;
                 lines.push(b'\n');
             }
-            let next = match page.next.filter(|_| all_pages) {
+            let wanted = wanted.saturating_sub(page.statements.len());
+            let next = match page.next.filter(|_| wanted > 0) {
                 Some(next) => {
-                    let limit = usize::try_from(MAX_PAGE_SIZE).unwrap_or(usize::MAX);
+                    let limit = wanted.min(usize::try_from(MAX_PAGE_SIZE).unwrap_or(usize::MAX));
                     let listing =
                         services
                             .statements
@@ -254,7 +258,7 @@ fn lines(
                 }
                 None => None,
             };
-            Ok(Some((lines, next)))
+            Ok(Some((lines, (next, wanted))))
         }
     })
 }

@@ -52,11 +52,11 @@ const CSV_HEADER: [&str; 14] = [
 #[utoipa::path(get, path = "/api/v1/usage", operation_id = "getUsage", tag = "statements",
     params(
         ("by" = Option<String>, Query, description =
-            "One entry for each `user` (default), `group`, `pool` or `tag`. A statement counts for each of its tags, and \
-             for each group that its user is in now"),
+            "One entry for each `user` (default), `group`, `pool` or `tag`. A statement is counted under each of \
+             its tags, and under each current group of its user"),
         ("since" = Option<String>, Query, description = "The first day, such as 2026-12-01"),
         ("until" = Option<String>, Query, description =
-            "The day after the last one. With a time of day, this day still counts"),
+            "The end date, exclusive. If you add a time of day, that whole day is included"),
     ),
     responses((status = 200, description = "The usage", content(
         (UsageList = "application/json"),

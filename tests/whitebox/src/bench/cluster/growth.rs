@@ -75,7 +75,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
     }
     for id in cluster.ids() {
         let pid = cluster.node(id)?.coordinator()?;
-        let peak = process::memory(pid)?.peak;
+        let peak = process::peak_memory(pid)?;
         report.figure(format!("peak memory of node {id}"), peak, "MB");
     }
     Ok(())

@@ -18,15 +18,15 @@ use super::report::{Goal, Report};
 use libra_tests::figures::quantile;
 use libra_tests::harness::Cluster;
 use libra_tests::scene::{nothing_ran_twice, stub, three_nodes};
-use round::Round;
+pub(super) use round::Round;
 
 /// Maximum time from a crash to the result of each running statement, in ms.
 const MAX_P50_MS: Goal = Goal::AtMost(250.0);
 const MAX_P99_MS: Goal = Goal::AtMost(500.0);
 /// Maximum time if no watchdog reports the crash, in ms.
 const MAX_UNREPORTED_MS: Goal = Goal::AtMost(2_500.0);
-/// Approximate number of sessions with a running statement in each round.
-const SESSIONS: usize = 9;
+/// Number of sessions with a running statement in each round.
+const SESSIONS: usize = 3;
 
 pub(super) const RESULT: &str = "kill to result";
 pub(super) const LEADER: &str = "kill to new leader";
@@ -99,8 +99,8 @@ pub async fn run(options: &Options) -> Result<Report> {
     let stub = stub().await?;
     let mut sides = Vec::new();
     for end in &options.ends {
-        let nodes = three_nodes(&stub).isolated(4 * SESSIONS);
-        let nodes = nodes.set("libra.scheduler.slots", 4 * SESSIONS);
+        let nodes = three_nodes(&stub).isolated(12 * SESSIONS);
+        let nodes = nodes.set("libra.scheduler.slots", 12 * SESSIONS);
         sides.push((*end, nodes.start().await?));
     }
     for turn in 0..options.kills {
@@ -112,6 +112,7 @@ pub async fn run(options: &Options) -> Result<Report> {
                     role: *role,
                     end: *end,
                     stub: &stub,
+                    token: None,
                 };
                 for (measure, time) in round.measure(cluster).await? {
                     report.row(measure, name, time.as_secs_f64() * 1e3, "ms");

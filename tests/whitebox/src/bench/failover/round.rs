@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
+use libra_proto::admin::MoveSessionRequest;
 use reqwest::Method;
 use tokio::task::JoinSet;
 
 use super::{AFTER, End, LEADER, MOVED, RESULT, Role, SESSIONS, victim};
 use libra_tests::harness::{
-    Api, Cluster, SessionList, SessionState, Signal, Statement, Submit, sleep_for, until,
+    Api, Cluster, Signal, Statement, Submit, admin_request, sleep_for, until,
 };
 use libra_tests::scene::{TIME_LIMIT, sql, succeeded, until_running};
 use libra_tests::stub::process::StubProcess;
@@ -22,17 +23,19 @@ const REMAINING_AT_KILL: Duration = Duration::from_millis(150);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Options of a round.
-pub(super) struct Round<'a> {
+pub(in crate::bench) struct Round<'a> {
     /// Prefix of the session names.
-    pub(super) name: String,
-    pub(super) role: Role,
-    pub(super) end: End,
-    pub(super) stub: &'a StubProcess,
+    pub(in crate::bench) name: String,
+    pub(in crate::bench) role: Role,
+    pub(in crate::bench) end: End,
+    pub(in crate::bench) stub: &'a StubProcess,
+    /// An administrator's token, if the cluster asks for one.
+    pub(in crate::bench) token: Option<&'a str>,
 }
 
 impl Round<'_> {
     /// Returns each measured time with its name.
-    pub(super) async fn measure(
+    pub(in crate::bench) async fn measure(
         &self,
         cluster: &mut Cluster,
     ) -> Result<Vec<(&'static str, Duration)>> {
@@ -98,26 +101,27 @@ impl Round<'_> {
 
     /// Creates the sessions for the running statements. Returns them with their owners.
     async fn open(&self, cluster: &Cluster, victim: u64) -> Result<BTreeMap<String, u64>> {
-        let mut sessions = BTreeMap::new();
+        let (mut sessions, others) = (BTreeMap::new(), cluster.others(victim));
         for n in 0..SESSIONS {
             let session = format!("{}-{n}", self.name);
-            let api = cluster.any()?;
             let first = Submit::sql("SELECT 1");
-            succeeded(&api.run(&session, &first, TIME_LIMIT).await?)?;
-            let owner = api.session(&session).await?.owner.node_id;
+            succeeded(&cluster.any()?.run(&session, &first, TIME_LIMIT).await?)?;
+            let owner = match self.role {
+                Role::Owner | Role::Both => victim,
+                Role::Leader => others[n % others.len()],
+            };
+            let request = MoveSessionRequest {
+                session_id: session.clone(),
+                to_node: owner,
+                epoch: 0,
+            };
+            let mut admin = cluster.admin(owner).await?;
+            admin
+                .move_session(admin_request(request, self.token)?)
+                .await?;
             sessions.insert(session, owner);
         }
-        let is_wanted = |owner: u64| match self.role {
-            Role::Owner | Role::Both => owner == victim,
-            Role::Leader => owner != victim,
-        };
-        let (wanted, others): (BTreeMap<_, _>, BTreeMap<_, _>) = sessions
-            .into_iter()
-            .partition(|(_, owner)| is_wanted(*owner));
-        self.close(std::slice::from_ref(cluster.any()?), &others)
-            .await?;
-        ensure!(!wanted.is_empty(), "no session came to node {victim}");
-        Ok(wanted)
+        Ok(sessions)
     }
 
     async fn submit(
@@ -188,13 +192,11 @@ async fn until_all_moved(apis: &[Api], victim: u64) -> Result<Instant> {
     let deadline = Instant::now() + TIME_LIMIT;
     while Instant::now() < deadline {
         for api in apis {
-            let reply = api.get("sessions?limit=1000&stale=true").await?;
-            let list: SessionList = reply.json(&[200])?;
-            let live = list
-                .sessions
+            let nodes = api.cluster().await?.nodes;
+            if nodes
                 .iter()
-                .filter(|s| s.state != SessionState::Closed);
-            if live.into_iter().all(|s| s.owner.node_id != victim) {
+                .all(|it| it.node_id != victim || it.sessions == 0)
+            {
                 return Ok(Instant::now());
             }
         }

@@ -271,7 +271,7 @@ public final class BatchDriver {
       try {
         coordinators.download(file.url(), to, MAX_SILENCE, () -> isStopped);
         if (!sha256(to).equalsIgnoreCase(file.sha256())) {
-          throw new IOException("its SHA-256 is not that of the uploaded file");
+          throw new IOException("its SHA-256 does not match the uploaded file");
         }
         return;
       } catch (IOException error) {
@@ -304,7 +304,8 @@ public final class BatchDriver {
   private Outcome endOf(int exitCode) {
     if (exitCode == BatchProgram.UNKNOWN_EXIT_CODE) {
       return new Outcome(
-          null, List.of("its process has vanished. Check what it wrote before you run it again"));
+          null,
+          List.of("the program's process disappeared. Check what it wrote before you rerun it"));
     }
     return new Outcome(
         exitCode,

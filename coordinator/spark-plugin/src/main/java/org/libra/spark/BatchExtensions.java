@@ -74,7 +74,7 @@ public final class BatchExtensions extends AbstractFunction1<SparkSessionExtensi
     } catch (RuntimeException | LinkageError error) {
       // Only log the error: the list of tables is for the query history, and must not fail the
       // program.
-      LOG.warn("the history may lack tables that this batch uses", error);
+      LOG.warn("cannot record this batch's tables; the history may be incomplete", error);
     }
   }
 }

@@ -303,7 +303,11 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         onUndone.run();
       } else if (files.replacedFiles() != null) {
         throw new IOException(
-            "the replaced files stay for 7 days in " + files.replacedFiles() + ": " + error, error);
+            "the commit failed and was not rolled back; the replaced files stay for 7 days in "
+                + files.replacedFiles()
+                + ". Cause: "
+                + error,
+            error);
       }
       throw error;
     } finally {

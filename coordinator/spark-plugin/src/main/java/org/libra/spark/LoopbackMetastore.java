@@ -22,7 +22,7 @@ public final class LoopbackMetastore {
     JdkInternals.setWildcardAddress(InetAddress.getByName("127.0.0.1"));
     if (!new InetSocketAddress(0).getAddress().isLoopbackAddress()) {
       throw new IllegalStateException(
-          "with this version of Java the metastore would listen on all addresses");
+          "the metastore was not started: this version of Java cannot restrict it to 127.0.0.1");
     }
     SparkClasses.runMetastore(arguments);
   }

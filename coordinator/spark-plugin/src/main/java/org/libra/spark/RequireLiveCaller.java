@@ -27,7 +27,7 @@ record RequireLiveCaller(SparkSession session) implements PlanRule {
         throw Errors.permissionDenied(
             "The thread \"%s\" belongs to no running statement, so its query has no user."
                     .formatted(Thread.currentThread().getName())
-                + " Run the query on the thread that Spark has called.");
+                + " Run the query on the thread on which Spark called your code.");
       }
     } else if (context.isStopped()) {
       throw Errors.raise("OPERATION_CANCELED", "HY008", "The statement has ended.");

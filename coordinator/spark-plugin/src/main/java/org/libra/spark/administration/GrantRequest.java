@@ -57,7 +57,8 @@ public final class GrantRequest {
       return send(message).stream().map(warning -> "Warning: " + warning).toArray(String[]::new);
     } catch (InterruptedException cancelled) {
       throw new IllegalStateException(
-          "the statement was cancelled; see " + listing + " for its effect", cancelled);
+          "the statement was cancelled; check with " + listing + " whether it took effect",
+          cancelled);
     }
   }
 
@@ -89,7 +90,8 @@ public final class GrantRequest {
       }
       return answer.warnings();
     } catch (TimeoutException | ExecutionException late) {
-      throw new IllegalStateException("Libra has not confirmed it in time; run it again", late);
+      throw new IllegalStateException(
+          "Libra did not confirm the statement in time; run it again", late);
     } finally {
       // Withdraw the request, so that Libra cannot pick it up after the statement has failed.
       synchronized (GrantRequest.class) {

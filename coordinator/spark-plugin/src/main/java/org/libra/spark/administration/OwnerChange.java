@@ -61,8 +61,8 @@ final class OwnerChange {
     if (entry.isView() && !caller.isAdmin() && !newOwner.equals(caller.name())) {
       throw Errors.permissionDenied(
           ("A view reads with the rights of its owner, so only an administrator can give it to"
-               + " another user. Or run GRANT OWN ON %1$s TO %2$s, and let %2$s run ALTER VIEW %1$s"
-               + " OWNER TO %2$s")
+                  + " another user. Instead, run GRANT OWN ON %1$s TO %2$s, and ask %2$s to run"
+                  + " ALTER VIEW %1$s OWNER TO %2$s")
               .formatted(object, Securable.quoted(newOwner)));
     }
     store(entry);
@@ -102,7 +102,10 @@ final class OwnerChange {
     Optional<String> problem = whyUnreadable(entry);
     if (problem.isPresent()) {
       throw new IllegalStateException(
-          "It does not work with its owner's rights, and may show more with the rights of %s. Read its query, then drop it or use ALTER VIEW … OWNER TO. Its problem: %s"
+          ("The view was not transferred: it does not work for its current owner, and with the"
+                  + " rights of %s it could expose more data."
+                  + " Review its query, then drop the view or run ALTER VIEW … OWNER TO."
+                  + " Cause: %s")
               .formatted(newOwner, problem.get()));
     }
     return entry;

@@ -63,10 +63,13 @@ final class ShowGrants {
           caller.name()
               + " may not see the rights of "
               + name
-              + ". Administrators may, and owners with SHOW GRANTS FOR USER … ON their object.");
+              + ". Ask an administrator. For an object that you own, use"
+              + " SHOW GRANTS FOR USER … ON object.");
     }
     if (grants.ranger != null) {
-      String text = "Ranger decides on tables and schemas; SHOW GRANTS lists PATH and CODE";
+      String text =
+          "Ranger controls access to tables and schemas; SHOW GRANTS lists only the"
+              + " rights PATH and CODE";
       return result(List.of(warning(name, text)), COLUMNS.add("Reason", DataTypes.StringType));
     }
     Caller user = isCaller ? caller : grants.lookUpUser(name);

@@ -46,8 +46,8 @@ final class Promises {
           new PromiseReport(
               WRITERS,
               "limited",
-              "it has not opened a session yet, so its settings are not checked",
-              "ask again in some seconds"));
+              "the server has not opened a session yet, so its settings are not checked",
+              "try again in a few seconds"));
     }
     Promises promises = new Promises();
     promises.checkCommitters(context.conf());
@@ -69,17 +69,17 @@ final class Promises {
           new PromiseReport(
               "Ranger's policies give access",
               "off",
-              "all tables are refused, because " + ranger.engineProblem(),
+              "access to all tables is denied, because " + ranger.engineProblem(),
               "put Ranger's jars on the driver's class path (deploy/docs/ranger.md)"));
     }
     List<String> refusals = RightsCheck.reportedWithoutGrant();
     if (Grants.current().mode == Grants.Mode.REPORT && !refusals.isEmpty()) {
       all.add(
           new PromiseReport(
-              "The mode report lists what rights would refuse",
+              "Report mode lists the statements that would be denied",
               "limited",
-              "no grant allows these: " + String.join("; ", refusals),
-              "change these statements before you turn rights on (deploy/docs/rights.md)"));
+              "these actions cannot be allowed by any grant: " + String.join("; ", refusals),
+              "change these statements before you set `rights` to `on` (deploy/docs/rights.md)"));
     }
     Set<String> extensions = UnknownExtensions.of(context.conf());
     if (!extensions.isEmpty()) {
@@ -87,9 +87,9 @@ final class Promises {
           new PromiseReport(
               "Equal queries share their result",
               "limited",
-              "no result is reused, because it would skip the checks of the extension "
+              "no result is reused, because reuse would skip the checks of the extension "
                   + String.join(" and ", extensions),
-              "if it neither checks nor filters queries, add it to "
+              "if the extension does not check or filter queries, add it to "
                   + UnknownExtensions.ALLOWED_KEY));
     }
     all.addAll(CoreScheduler.of(context).promiseReports());
@@ -105,10 +105,10 @@ final class Promises {
         new PromiseReport(
             RIGHTS,
             "limited",
-            "the token of Spark's port is in Spark's settings or environment, which its sessions"
+            "the Spark Connect token is in Spark's settings or environment, which all sessions"
                 + " share",
-            "nothing, if a firewall lets only Libra reach the port; otherwise choose a new token,"
-                + " and give it only in "
+            "no action is needed if a firewall lets only Libra reach Spark's port. Otherwise"
+                + " choose a new token and set it only in "
                 + ConnectToken.VARIABLE
                 + ", which the plug-in hides");
     return keys.state().equals("holds") ? List.of(token) : List.of(keys, token);
@@ -124,9 +124,8 @@ final class Promises {
         ? new PromiseReport(
             RIGHTS,
             "off",
-            "a key of the object store is in Spark's settings or environment, which its sessions"
-                + " share",
-            "give Spark a role, or a credentials file (deploy/docs/production.md)")
+            "an object store key is in Spark's settings or environment, which all sessions share",
+            "use an IAM role or a credentials file instead (deploy/docs/production.md)")
         : new PromiseReport(RIGHTS, "holds", "", "");
   }
 
@@ -135,7 +134,11 @@ final class Promises {
       String key = TableSettings.COMMIT_PROTOCOL_KEY;
       add(
           "off",
-          "the plug-in does not commit tables of files, because " + key + " is " + conf.get(key),
+          "writes to file-based tables do not use the plug-in's commit protocol,"
+              + " because "
+              + key
+              + " is "
+              + conf.get(key),
           "remove that setting, or use Delta Lake or Iceberg",
           WRITERS,
           OVERWRITE,
@@ -154,7 +157,7 @@ final class Promises {
       add(
           "off",
           "writes with the committer " + String.join(" or ", unknown) + " work as in plain Spark",
-          "use Hadoop's default committer or one of s3a, or use Delta Lake or Iceberg",
+          "use Hadoop's default committer, an S3A committer, Delta Lake or Iceberg",
           WRITERS,
           OVERWRITE,
           CANCEL,
@@ -163,8 +166,8 @@ final class Promises {
     if (TableSettings.usesCloudCommitters()) {
       add(
           "limited",
-          "spark-hadoop-cloud chooses the committers of s3a, and the plug-in keeps their jobs from"
-              + " aborting each other's uploads. So the uploads of a killed job stay in the bucket",
+          "a killed job leaves incomplete uploads in the bucket (S3A committers of"
+              + " spark-hadoop-cloud). Later jobs do not abort them, to protect concurrent writes",
           "give the bucket a lifecycle rule that aborts incomplete uploads after some days",
           WRITERS);
     }
@@ -201,11 +204,13 @@ final class Promises {
       if (isCatalog(conf, key, "rest", "org.apache.iceberg.rest.RESTCatalog")) {
         add(
             "limited",
-            "the plug-in locks the commits of Iceberg's writes, but DDL, procedures, streams and a"
-                + " DELETE of whole files rely on the REST catalog "
+            "the plug-in's lock does not cover DDL, procedures, streaming queries, a DELETE of"
+                + " whole files, or a write whose server pauses past the lock timeout. Only the"
+                + " REST catalog "
                 + setting._1()
-                + ". So does a server that is paused for longer than the lock timeout",
-            "nothing, if that catalog commits atomically; that of SeaweedFS 4.18 does not",
+                + " protects these Iceberg commits from conflicts",
+            "no action is needed if the catalog commits atomically. The catalog of SeaweedFS 4.18"
+                + " does not",
             WRITERS);
       }
       if (isCatalog(conf, key, "hadoop", "org.apache.iceberg.hadoop.HadoopCatalog")
@@ -215,8 +220,8 @@ final class Promises {
             "off",
             "the Iceberg catalog "
                 + setting._1()
-                + " commits by renaming a file, which only HDFS does safely for several servers",
-            "set " + key + ".type to rest, hive or jdbc, and no catalog-impl",
+                + " commits by renaming a file. With several servers, that is safe only on HDFS",
+            "set " + key + ".type to rest, hive or jdbc, and leave catalog-impl unset",
             WRITERS);
       }
     }
@@ -246,15 +251,15 @@ final class Promises {
     if (TableSettings.cachesFileLists()) {
       add(
           "limited",
-          "with spark.libra.allWritersUsePlugin it misses files that programs outside of this"
-              + " cluster add to managed tables",
-          "nothing, if there are no such programs; otherwise run REFRESH TABLE after them",
+          "spark.libra.allWritersUsePlugin is set, so queries do not see files that programs"
+              + " outside this cluster add to managed tables",
+          "if such programs exist, run REFRESH TABLE after they write",
           FRESH);
     }
     add(
         "limited",
-        "a commit to a table of plain files, such as Parquet, moves them one by one. A concurrent"
-            + " reader gets too few rows; on an object store this can last for minutes",
+        "a commit to a file-based table, such as Parquet, moves the files one by one. A concurrent"
+            + " query can miss rows. On an object store, such a commit can take minutes",
         "use Delta Lake or Iceberg for tables that are read while they are written"
             + " (deploy/docs/lake.md)",
         WHOLE);

@@ -107,7 +107,10 @@ public final class WriteGate {
     try {
       return receipt.call();
     } catch (Exception error) {
-      LOG.warn("this commit has no receipt; its outcome is unknown if this server dies", error);
+      LOG.warn(
+          "cannot record recovery data for this commit; if this server dies, the commit's"
+              + " outcome will be unknown",
+          error);
       return "";
     }
   }

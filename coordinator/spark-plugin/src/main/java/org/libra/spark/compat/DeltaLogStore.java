@@ -145,7 +145,7 @@ public final class DeltaLogStore {
     } catch (ClassNotFoundException noDelta) {
       LOG.debug("this Spark has no Delta Lake");
     } catch (CompileException | ReflectiveOperationException | LinkageError error) {
-      problem = "it does not know this release of Delta (" + error + ")";
+      problem = "this Delta release is not supported (" + error + ")";
       LOG.warn("Libra's plug-in cannot lock the commits of Delta tables", error);
     }
   }

@@ -71,7 +71,7 @@ public final class RangerEngine {
             parse(roles, "RangerRoles"));
     // Ranger only logs why it could not build its engine.
     if (Reflection.callGetterChain(plugin, "getServiceDef") == null) {
-      throw new InstantiationException("it has refused the policies; Spark's log says why");
+      throw new InstantiationException("the engine rejected the policies; Spark's log says why");
     }
   }
 
@@ -141,7 +141,7 @@ public final class RangerEngine {
             .getMethod("jsonToObject", String.class, Class.class)
             .invoke(null, json, load(RANGER + "plugin.util." + type));
     if (parsed == null) {
-      throw new InstantiationException("it cannot read its " + type + "; Spark's log says why");
+      throw new InstantiationException("cannot parse Ranger's " + type + "; Spark's log says why");
     }
     return parsed;
   }

@@ -99,6 +99,6 @@ public final class Reflection {
 
   static IllegalStateException unknownVersion(Class<?> type, Exception cause) {
     return new IllegalStateException(
-        "Libra's plug-in does not know this version of " + type.getName(), cause);
+        "Libra's plug-in does not support this version of " + type.getName(), cause);
   }
 }

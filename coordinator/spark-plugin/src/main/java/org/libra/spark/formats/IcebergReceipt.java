@@ -64,15 +64,15 @@ record IcebergReceipt(
     } else if (!isConditional) {
       return Lookup.unknown(
           name
-              + " does not have the commit, but no barrier can stop one that creates or replaces a"
-              + " table, or stages a snapshot");
+              + " does not show the commit yet, but the commit may still complete. Libra cannot"
+              + " stop a commit that creates or replaces a table, or stages a snapshot");
     } else if (log == null || !log.uuid().equals(uuid)) {
       return Lookup.unknown(name + " was dropped or replaced since the commit began");
     }
     return log.hasAllSnapshotsAfter(sequenceNumber)
         ? Lookup.MISSING
         : Lookup.unknown(
-            "the snapshot may have expired: "
+            "the commit's snapshot is not found, but may have expired: "
                 + name
                 + " has a gap in its sequence numbers, or has format version 1");
   }

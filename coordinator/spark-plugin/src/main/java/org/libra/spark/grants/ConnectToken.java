@@ -25,7 +25,8 @@ public final class ConnectToken {
     if (!conf.get(Connect.CONNECT_AUTHENTICATE_TOKEN()).contains(token)) {
       // The reference is public, so it must never become the token.
       conf.remove(KEY);
-      throw new IllegalStateException("this version of Spark does not resolve " + KEY);
+      throw new IllegalStateException(
+          "cannot hide the token: this version of Spark does not resolve a reference in " + KEY);
     }
   }
 

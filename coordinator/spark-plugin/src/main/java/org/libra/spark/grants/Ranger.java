@@ -50,7 +50,7 @@ public final class Ranger {
     } catch (Exception | LinkageError error) {
       engineProblem =
           "Ranger's engine does not start: " + ExceptionUtils.getRootCauseMessage(error);
-      LOG.error("all tables are refused, because Ranger's engine does not start", error);
+      LOG.error("access to all tables is denied, because Ranger's engine does not start", error);
     }
   }
 

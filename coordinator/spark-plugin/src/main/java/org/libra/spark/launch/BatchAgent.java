@@ -51,7 +51,7 @@ public final class BatchAgent implements Thread.UncaughtExceptionHandler {
         HadoopLogin.useTokens(Files.readAllBytes(file));
       }
     } catch (IOException | InterruptedException error) {
-      System.err.println("[Libra] the program gets no new tokens for Hadoop: " + error);
+      System.err.println("[Libra] cannot refresh the program's Hadoop tokens: " + error);
     }
   }
 

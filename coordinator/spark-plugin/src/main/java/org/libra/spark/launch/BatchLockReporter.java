@@ -63,7 +63,7 @@ public final class BatchLockReporter {
         answer = coordinators.post(path, report, RegistryResponse.class);
         if (answer == null) {
           if (!isCutOff) {
-            LOG.warn("no coordinator is reachable: writes wait before they commit");
+            LOG.warn("no coordinator is reachable: commits wait until one responds");
           }
           Thread.sleep(RETRY_PAUSE_MS);
         }

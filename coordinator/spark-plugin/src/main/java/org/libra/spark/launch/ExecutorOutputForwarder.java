@@ -61,7 +61,7 @@ public final class ExecutorOutputForwarder {
     boolean isLast = before + line.size() + PREFIX.length() > MAX_BYTES;
     String text =
         isLast
-            ? "the rest of its output is only on its machine"
+            ? "output limit reached; further output is only on the executor's machine"
             : line.toString(StandardCharsets.UTF_8);
     try {
       plugin.send(PREFIX + plugin.executorID() + "] " + text);

@@ -37,7 +37,7 @@ public record TokenFailure(
               true,
               "add this machine to hadoop.proxyuser.%3$s.hosts, and the user to .users or .groups,"
                   + " in core-site.xml of HDFS, YARN and the metastore"),
-          new Cause(NO_USER_NAME, true, "give users the names that they have in Hadoop"),
+          new Cause(NO_USER_NAME, true, "use the same user names as in Hadoop"),
           new Cause(
               NO_KERBEROS,
               false,

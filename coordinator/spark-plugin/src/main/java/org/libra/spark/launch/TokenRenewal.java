@@ -62,7 +62,7 @@ public final class TokenRenewal {
     try {
       TokensResponse response = coordinators.post(path, request, TokensResponse.class);
       if (response == null) {
-        throw new IOException("no coordinator has tokens; `libra admin doctor` says why");
+        throw new IOException("no coordinator returned Hadoop tokens; run `libra admin doctor`");
       }
       receiver.accept(Base64.getDecoder().decode(response.tokens()));
       pauseMs = Math.max(pauseMs, TimeUnit.SECONDS.toMillis(response.renewInSeconds()));

@@ -61,9 +61,9 @@ public final class LockRegistries {
     if (registry == null) {
       if (isRequired) {
         throw new IOException(
-            "this Spark server shares its tables, and cannot lock them because no coordinator of"
-                + " Libra has contacted it. Send the statement through Libra, or add this server"
-                + " to the cluster");
+            "this Spark server cannot lock its shared tables, because no coordinator of Libra has"
+                + " contacted it. Send the statement through Libra, or add this server to the"
+                + " cluster");
       }
       hasUnregisteredWrites = true;
     }

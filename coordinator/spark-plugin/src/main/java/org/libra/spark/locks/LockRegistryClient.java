@@ -211,7 +211,9 @@ public final class LockRegistryClient {
       if (refusedGrants.remove(request)) {
         asking.forEach(lock -> lock.hasGrant = false);
         throw Errors.raise(
-            "LIBRA_SERVER_LOST", "08006", "Libra has abandoned this attempt, so it cannot commit.");
+            "LIBRA_SERVER_LOST",
+            "08006",
+            "The write cannot commit, because Libra has abandoned this attempt of the statement.");
       }
     }
     for (Lock lock : held) {
@@ -317,7 +319,7 @@ public final class LockRegistryClient {
         throw new IOException(
             "this Spark server has lost its lock on "
                 + name
-                + ": it has not answered for too long");
+                + ": the server was unresponsive for too long");
       }
     }
 

@@ -120,7 +120,7 @@ final class CatalogSearch {
         if (catalog.equals(Catalogs.SESSION_CATALOG) || catalogs().size() == 1) {
           throw error;
         }
-        LOG.warn("The list of all catalogs leaves out {}: {}", catalog, error.toString());
+        LOG.warn("Skipping the catalog {} in the listing: {}", catalog, error.toString());
       }
       if (catalog.equals(Catalogs.SESSION_CATALOG)) {
         names.add(sessionCatalog.globalTempDatabase());

@@ -54,7 +54,7 @@ public record InlineCurrentUser(SparkSession session) implements PlanRule {
       throw Errors.permissionDenied(
           caller.name()
               + " is in too many groups for is_member(): their names do not fit into a request to"
-              + " Spark. A policy can name groups with TO and EXCEPT instead.");
+              + " Spark. In a policy, list the groups after TO or EXCEPT instead.");
     }
     Object[] groups = caller.groups().stream().sorted().map(UTF8String::fromString).toArray();
     DataType type = DataTypes.createArrayType(DataTypes.StringType, false);

@@ -83,7 +83,7 @@ public final class PipelineRuns {
       RequestContext context = RequestContext.ofThread();
       StartRun command = COMMANDS.remove(context);
       if (command == null) {
-        throw Errors.permissionDenied("Libra does not know the request that runs this pipeline.");
+        throw Errors.permissionDenied("Libra cannot find the request that started this pipeline.");
       }
       DataflowGraph graph = super.toDataflowGraph();
       new PipelineRights(holder.session()).check(graph, command);
@@ -109,7 +109,9 @@ public final class PipelineRuns {
           try {
             operation.join();
           } catch (InterruptedException error) {
-            LOG.warn("a pipeline is stopped before its operation has ended", error);
+            LOG.warn(
+                "interrupted while waiting for a pipeline's operation; stopping the" + " pipeline",
+                error);
           }
           context.stop();
           String group = context.property(DriverContext.JOB_GROUP_PROPERTY);

@@ -123,7 +123,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
           && Grants.current().ranger != null
           && tableOf(node).isPresent()) {
         throw Errors.permissionDenied(
-            "Ranger's policies cannot be applied to a plan without a user.");
+            "Libra cannot apply Ranger's policies, because the query's user is unknown.");
       }
       List<Policy> policies = policiesOf(node, uses);
       return policies.isEmpty() || hasPoliciesOfItsOwnUser() ? node : protect(node, policies);
@@ -172,7 +172,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
     for (String key : settingsOfScans(rows)) {
       if (!session.conf().get(key).equals(PolicyExpressions.cleanSession().conf().get(key))) {
         throw TableUses.refuse(
-            policies, "while the session has its own " + key + " (RESET removes it)");
+            policies, "while the session overrides " + key + " (RESET removes it)");
       }
     }
     RedactingServerCall.protect(rows);

@@ -72,12 +72,12 @@ final class OpaqueRelation extends BaseRelation implements PrunedFilteredScan {
 
     @Override
     public Partition[] getPartitions() {
-      throw new IllegalStateException("this plan was made only for EXPLAIN");
+      throw new IllegalStateException("this plan is only for EXPLAIN and cannot be executed");
     }
 
     @Override
     public Iterator<Row> compute(Partition partition, TaskContext context) {
-      throw new IllegalStateException("this plan was made only for EXPLAIN");
+      throw new IllegalStateException("this plan is only for EXPLAIN and cannot be executed");
     }
   }
 }

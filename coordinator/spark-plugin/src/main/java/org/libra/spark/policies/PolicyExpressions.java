@@ -168,7 +168,7 @@ final class PolicyExpressions {
   private static void require(boolean isAbsent, String what) {
     if (!isAbsent) {
       throw new IllegalArgumentException(
-          "it uses " + what + "; allowed are built-in functions, and tables without policies");
+          "it uses " + what + "; only built-in functions and tables without policies are allowed");
     }
   }
 }

@@ -24,8 +24,8 @@ import org.sparkproject.connect.protobuf.Any;
  */
 final class RedactedErrors {
   private static final String REPLACEMENT =
-      "Spark's message could show hidden rows, files or partitions of a table with a policy. Only"
-          + " Spark's log has it.";
+      "The error message is redacted, because it could reveal rows, files or partitions that a"
+          + " policy hides. Only Spark's log has the full message.";
 
   /**
    * The classes of SQLSTATE that blame the statement: not supported, cardinality, data, constraint,

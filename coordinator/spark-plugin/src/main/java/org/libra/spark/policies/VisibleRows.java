@@ -56,7 +56,10 @@ public final class VisibleRows {
         table.find(it -> it instanceof View || isRelation(it)).getOrElse(() -> table);
     if (!isRelation(relation)) {
       throw invalid(
-          policy, policy.table() + " is not a table. Put the policy on the tables of a view");
+          policy,
+          policy.table()
+              + " is not a table. For a view, put the policy on its underlying"
+              + " tables");
     }
     under(List.of(policy), relation, (it, error) -> invalid(policy, Errors.firstLine(error)));
   }

@@ -227,7 +227,8 @@ final class ResultKey {
       tables.add(plan);
     } else {
       if (plan instanceof LeafNode && !(plan instanceof OneRowRelation)) {
-        shortcut.refuse("it has VALUES or range(), whose arguments the analysis computes");
+        shortcut.refuse(
+            "it uses VALUES or range(), and Spark evaluates their arguments during" + " analysis");
       }
       addFields(plan, 0);
     }

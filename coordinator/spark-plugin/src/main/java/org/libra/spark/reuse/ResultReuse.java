@@ -76,7 +76,7 @@ public final class ResultReuse {
                 pool));
       } catch (IOException error) {
         LOG.warn(
-            "a query runs without reuse, because its header {} is not valid",
+            "a query runs without result reuse, because its header {} is not valid",
             Protocol.REUSE_HEADER.name(),
             error);
       }

@@ -152,7 +152,7 @@ final class TableStates {
     FolderVersions.Version version =
         Errors.orThrow(() -> registry.versionOf(Folders.nameInRegistry(folder), since));
     if (version == null) {
-      throw new NotReusable("a table was being written, or its version was not known in time");
+      throw new NotReusable("a table was being written, or the lookup of its version timed out");
     }
     return version.registryId() + "-" + version.number();
   }
@@ -179,7 +179,7 @@ final class TableStates {
       throw new NotReusable("the session ignores corrupt or missing files");
     }
     if (hasPartitionsInCatalog && settings.optimizerMetadataOnly()) {
-      throw new NotReusable("the session answers queries from the catalog alone");
+      throw new NotReusable("the session has spark.sql.optimizer.metadataOnly enabled");
     }
   }
 

@@ -158,7 +158,8 @@ final class VolatileExpressions {
       parsesTimestamps = true;
     } else if (!source.foldable()
         || !BEGINS_WITH_YEAR.matcher(String.valueOf(source.eval(null))).matches()) {
-      throw new NotReusable("a text that is cast to a timestamp can mean the present time");
+      throw new NotReusable(
+          "it casts a string to a timestamp, and the string could mean the" + " current time");
     }
   }
 

@@ -94,13 +94,14 @@ public record CatalogEntry(
     }
     PresentOwners.forget();
     if (!load(object, session).owner().equals(user)) {
-      throw unsupported("The catalog has not kept the new owner of " + object + ". Use GRANT OWN.");
+      throw unsupported(
+          "The catalog did not store the new owner of " + object + ". Use GRANT" + " OWN.");
     }
   }
 
   private void setOwnerProperty(String user, SparkSession session) throws AnalysisException {
     if (inMetastore != null && !TableFormats.isIcebergObject(catalog)) {
-      throw unsupported(object + " belongs to Iceberg. Name it with a catalog of Iceberg.");
+      throw unsupported(object + " is managed by Iceberg. Refer to it through an Iceberg catalog.");
     }
     if (!isView()) {
       ((TableCatalog) catalog)

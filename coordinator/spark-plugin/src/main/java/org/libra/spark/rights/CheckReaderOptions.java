@@ -76,7 +76,7 @@ public record CheckReaderOptions(SparkSession session) implements PlanRule {
     boolean isInDatabase =
         table.storage().properties().exists(it -> it._1().equalsIgnoreCase("url"));
     if (isInDatabase && !options.isEmpty()) {
-      String action = "use the option " + options.get(0) + " with a table of a database";
+      String action = "use the option " + options.get(0) + " with a JDBC table";
       needs.refuse(action, Caller.current());
     }
   }

@@ -213,7 +213,7 @@ final class PathRights {
     if (FILE_OPTIONS.matcher(key).matches()) {
       addPath(value, caller);
     } else if (key.startsWith(CatalogTable.VIEW_PREFIX())) {
-      rights.refuse("set the property " + key + ", which decides what a view means", caller);
+      rights.refuse("set the property " + key + ", which is part of a view's definition", caller);
     } else if (verdict.access() == SettingRules.Access.LOCKED && !key.startsWith("spark.")) {
       rights.refuse("use the option " + key + ", which " + verdict.reason(), caller);
     }

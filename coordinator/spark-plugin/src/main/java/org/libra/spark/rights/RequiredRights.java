@@ -240,7 +240,8 @@ public final class RequiredRights {
             });
     if (hasViewOfOthers && SqlSearchPath.isInUse(session)) {
       refuse(
-          "read a view of another owner after SET PATH, which decides what a name in a view means",
+          "read a view of another owner after SET PATH, which changes how names in views are"
+              + " resolved",
           caller);
     }
   }
@@ -359,7 +360,7 @@ public final class RequiredRights {
     }
     addAll(plan.expressions(), caller);
     if (hasMetricView && plan.expressions().exists(MetricViews::readsHiddenColumn)) {
-      refuse("use a column of a metric view's source that is not one of its dimensions", caller);
+      refuse("use a source column of a metric view unless the column is a dimension", caller);
     }
   }
 
@@ -432,7 +433,8 @@ public final class RequiredRights {
                                   && !inner.isTempView()
                                   && !inner.desc().owner().equals(owner.name()))) {
                 refuse(
-                    "read a view of another owner through %s, which was created with the setting %s"
+                    ("use the view %s, because it reads another owner's view and was created with"
+                            + " the restricted setting %s (recreate it without that setting)")
                         .formatted(view.desc().identifier(), key),
                     owner);
               }

@@ -49,7 +49,7 @@ public record RightsCheck(SparkSession session) implements PlanRule {
 
   private static final String NOT_REPEATED =
       "The Spark server was lost while the query ran. The query contains code that may have had"
-          + " effects, so it does not run again by itself. To allow that, set "
+          + " side effects, so it is not retried automatically. To allow retries, set "
           + UserCode.REPEAT_KEY
           + " to true in the session.";
 
@@ -341,7 +341,7 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     if (user.equals(caller.name())) {
       return user.isEmpty() ? "A request that does not come from Libra" : user;
     }
-    return user + ", who owns a view of this statement,";
+    return user + ", who owns a view that this statement reads,";
   }
 
   private static String texts(List<RequiredRight> needs) {

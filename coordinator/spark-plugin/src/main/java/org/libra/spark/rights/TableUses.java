@@ -158,7 +158,8 @@ public final class TableUses {
             forbidden(
                 reader,
                 "rename " + object,
-                "Its policies belong to its name. Drop them first, or create them on a copy."));
+                "Its policies are attached to the table name. Drop the policies first, or copy the"
+                    + " table and create the policies on the copy."));
       } else if (use.command().equals("ShowTablesJsonCommand") && grants.mayBind(reader)) {
         forbidden.add(
             forbidden(
@@ -289,7 +290,8 @@ public final class TableUses {
 
   private static String reason(List<Policy> policies) {
     String names = policies.stream().map(Policy::name).distinct().collect(Collectors.joining(", "));
-    return "Under a policy (%s), a user may only query, describe columns, cache and append."
+    return ("A policy applies (%s), so the user may only query the table, describe its columns,"
+            + " cache it and append to it.")
         .formatted(names);
   }
 

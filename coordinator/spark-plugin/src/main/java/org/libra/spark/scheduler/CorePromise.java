@@ -25,8 +25,8 @@ final class CorePromise {
       return List.of(
           report(
               "limited",
-              "no pool has reserved cores, so it holds only while all tasks are short",
-              "give Spark one more task slot, then: libra admin pools set interactive"
+              "no pool has reserved cores, so this guarantee holds only while all tasks are short",
+              "add one executor core to Spark, then reserve it: libra admin pools set interactive"
                   + " --reserved-slots 1 --reserved-cores 1"));
     }
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
@@ -39,7 +39,9 @@ final class CorePromise {
     if (!HiddenTasks.isSupported()) {
       return List.of(
           report(
-              "off", "this build of Spark has another scheduler", "use a release of Apache Spark"));
+              "off",
+              "this build of Spark has an unsupported scheduler",
+              "use a release of Apache" + " Spark"));
     }
     List<PromiseReport> reports = new ArrayList<>();
     int reserved = gate.reservedCores();
@@ -47,7 +49,8 @@ final class CorePromise {
       reports.add(
           report(
               reserved == 0 && gate.cores() > 0 ? "off" : "limited",
-              "reserves take at most half of its %d cores, so they shrink from %d to %d"
+              ("a server reserves at most half of its %d cores, so the reserved cores shrink from"
+                      + " %d to %d")
                   .formatted(gate.cores(), configuredReserves, reserved),
               "give Spark more cores, or lower reservedCores"));
     }
@@ -55,7 +58,8 @@ final class CorePromise {
       reports.add(
           report(
               "limited",
-              "Spark cuts work into %d tasks, but other pools get only %d cores, so they are slower"
+              ("Spark's default parallelism is %d, but only %d cores are unreserved, so pools"
+                      + " without reserved cores run slower")
                   .formatted(gate.cores(), gate.cores() - reserved),
               "set spark.default.parallelism=" + (gate.cores() - reserved)));
     }
@@ -64,9 +68,9 @@ final class CorePromise {
       reports.add(
           report(
               "limited",
-              "a reserved core shares its memory with other tasks. While large sorts hold all of"
-                  + " it, a query that groups, joins or sorts can wait",
-              "nothing, if that is rare; otherwise use executors with spark.executor.cores=1"));
+              "cores are reserved, but memory is not. While large sorts use all of an executor's"
+                  + " memory, a short query with an aggregation, join or sort may have to wait",
+              "if that happens often, use executors with spark.executor.cores=1"));
     }
     if (reserved > 0
         && HealthTracker.isExcludeOnFailureEnabled(context.conf())
@@ -74,7 +78,7 @@ final class CorePromise {
       reports.add(
           report(
               "limited",
-              "the cores of an executor that Spark has excluded count as free",
+              "if Spark excludes an executor after failures, Libra still counts its cores as free",
               "let Spark replace it, with spark.excludeOnFailure.killExcludedExecutors=true"));
     }
     if (context.conf().getBoolean("spark.dynamicAllocation.enabled", false)
@@ -82,7 +86,7 @@ final class CorePromise {
       reports.add(
           report(
               "limited",
-              "an idle Spark releases all executors, including the reserved cores",
+              "when idle, Spark releases all executors, so the reserved cores are released too",
               "set spark.dynamicAllocation.minExecutors"));
     }
     if (preempts
@@ -91,9 +95,9 @@ final class CorePromise {
       reports.add(
           report(
               "limited",
-              "a preempted task first finishes its batch of rows. With very large rows, the task"
-                  + " reaper can kill the executor before that",
-              "if you have such rows, set spark.task.reaper.killTimeout=60s"));
+              "a preempted task stops only after its current batch of rows. With very large rows,"
+                  + " the task reaper can kill the executor first",
+              "if your rows are very large, set spark.task.reaper.killTimeout=60s"));
     }
     return reports.isEmpty() ? List.of(new PromiseReport(PROMISE, "holds", "", "")) : reports;
   }

@@ -172,7 +172,7 @@ final class SessionCalls {
       case REGISTER_DATA_SOURCE ->
           lost.put(
               "data source " + command.getRegisterDataSource().getName(),
-              "Spark cannot hand it over");
+              "Spark cannot move it to another server");
       case CHECKPOINT_COMMAND -> lost.put("checkpoints", "their rows are on the server");
       case STREAMING_QUERY_LISTENER_BUS_COMMAND -> noteListeners();
       case STREAMING_QUERY_MANAGER_COMMAND -> {
@@ -181,7 +181,7 @@ final class SessionCalls {
         }
       }
       case CREATE_RESOURCE_PROFILE_COMMAND ->
-          lost.put("resource profiles", "they belong to the server; build them again");
+          lost.put("resource profiles", "they exist only on the original server; build them again");
       case ML_COMMAND -> {
         // PySpark cleans the cache of models at each exit, also if it has never had one.
         MlCommand ml = command.getMlCommand();
@@ -248,12 +248,13 @@ final class SessionCalls {
   }
 
   private void noteListeners() {
-    lost.put("listeners of streaming queries", "they belong to the server");
+    lost.put("listeners of streaming queries", "they exist only on the original server");
   }
 
   private void noteAddedFiles() {
     lost.put(
-        "files of ADD JAR, ADD FILE and ADD ARCHIVE", "only the server has them; add them again");
+        "files of ADD JAR, ADD FILE and ADD ARCHIVE",
+        "they exist only on the original server;" + " add them again");
   }
 
   private void note(String kind, String name, RecordedCall call) {
@@ -276,10 +277,14 @@ final class SessionCalls {
     for (String name : globalViews) {
       boolean exists =
           holder.session().sessionState().catalog().getRawGlobalTempView(name).isDefined();
-      log.setLoss("global temporary view " + name, exists ? "it belongs to the server" : null);
+      log.setLoss(
+          "global temporary view " + name,
+          exists ? "it exists only on the original" + " server" : null);
     }
     boolean hasPipelines = holder.dataflowGraphRegistry().getAllDataflowGraphs().nonEmpty();
-    log.setLoss("pipelines", hasPipelines ? "they belong to the server; define them again" : null);
+    log.setLoss(
+        "pipelines",
+        hasPipelines ? "they exist only on the original server; define them" + " again" : null);
   }
 
   /** Replays a recorded request in this session. */

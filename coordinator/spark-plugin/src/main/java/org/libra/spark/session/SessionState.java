@@ -243,7 +243,7 @@ final class SessionState {
         definition = Json.write(new RecordedCall(call.sql(), call.command(), found.fingerprint()));
       } catch (RuntimeException error) {
         LOG.warn("cannot take the fingerprint of {} {}", kind, name, error);
-        remove(kind, name, "another server could not verify that its copy is identical");
+        remove(kind, name, "Libra could not take its fingerprint to verify a restored copy");
         return;
       }
       dependencies = SessionCalls.dependencies(name, definition);
@@ -270,7 +270,7 @@ final class SessionState {
     } catch (IOException | GeneralSecurityException error) {
       LOG.warn("cannot encrypt {}", entry.object(), error);
       String reason =
-          "it may contain a secret, and the key for it cannot be stored: " + error.getMessage();
+          "it may contain a secret, and the encryption key cannot be stored: " + error.getMessage();
       return new SessionMessages.Entry(
           entry.number(), SessionLog.LOST, entry.object(), Json.write(reason), false);
     }

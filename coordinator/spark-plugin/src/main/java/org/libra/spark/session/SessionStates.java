@@ -83,7 +83,7 @@ public final class SessionStates {
           environment.get());
     } catch (RuntimeException error) {
       STATES.remove(holder);
-      LOG.error("the state of a session is not kept", error);
+      LOG.error("cannot restore or record the state of a session", error);
       return new RestoreResult(false, List.of(), "");
     }
   }

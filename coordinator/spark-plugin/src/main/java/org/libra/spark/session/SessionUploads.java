@@ -124,7 +124,7 @@ final class SessionUploads {
     long limit = SparkEnv.get().conf().getSizeAsBytes(key, byDefault);
     if (bytes > limit) {
       throw new IOException(
-          "the uploads would have " + bytes + " bytes, and " + key + " allows " + limit);
+          "the uploads would total " + bytes + " bytes, but " + key + " allows only " + limit);
     }
   }
 

@@ -35,9 +35,9 @@ public record RefuseHiddenWrites(SparkSession session) implements PlanRule {
             "42809",
             "A streaming query has written "
                 + target
-                + ". Queries read only the files in its log _spark_metadata, and would not see"
-                + " these rows. Write them to another table, or use a table format such as Delta"
-                + " or Iceberg.");
+                + ". Spark reads only the files in its _spark_metadata log, so queries would"
+                + " not see the new rows. Write the rows to another table, or use a format such"
+                + " as Delta or Iceberg.");
       }
     }
     return plan;

@@ -47,7 +47,8 @@ public final class ClusterLock implements AutoCloseable {
   private static ClusterLock take(String name, boolean isExclusive, LockRegistryClient registry)
       throws IOException {
     if (registry != null && name.getBytes(StandardCharsets.UTF_8).length > MAX_NAME_BYTES) {
-      throw new IOException("cannot lock a name of more than " + MAX_NAME_BYTES + " bytes");
+      throw new IOException(
+          "cannot take the lock: its name is longer than " + MAX_NAME_BYTES + " bytes");
     }
     ClusterLock lock = new ClusterLock();
     try {

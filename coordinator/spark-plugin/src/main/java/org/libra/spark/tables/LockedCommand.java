@@ -307,7 +307,7 @@ public final class LockedCommand implements ExternalCommandRunner {
           table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
       if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
         WriteGate.awaitGrantForLocks(ClusterLock.inRegistry(held));
-        LOG.warn("removing {}: it has only the files of writes that have not ended", folder);
+        LOG.warn("removing {}: it contains only files from unfinished writes", folder);
         fs.delete(folder, true);
       }
       newFolders.add(fs.makeQualified(folder));

@@ -195,7 +195,8 @@ public final class RefreshFileLists implements PlanRule {
         && !fits(node, list.partitionSchema())
         && list.inputFiles().length > 0) {
       throw new IllegalStateException(
-          "The partition columns of %s have changed to %s, which does not match %s. Create the DataFrame or view again."
+          ("The partition columns of %s have changed to %s, but the DataFrame or view has the"
+                  + " schema %s. Create the DataFrame or view again.")
               .formatted(
                   list.rootPaths().mkString(", "),
                   list.partitionSchema().catalogString(),

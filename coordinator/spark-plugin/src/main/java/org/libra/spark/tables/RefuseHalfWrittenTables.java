@@ -110,8 +110,8 @@ public final class RefuseHalfWrittenTables implements PlanRule {
     return Errors.raise(
         ERROR_CLASS,
         SQL_STATE,
-        ("%s may be half written: %s has stopped answering during a commit%s. Queries of it fail"
-                + " until the lock is released. An operator can help: libra admin doctor")
+        ("%s may be half written: %s has stopped answering during a commit%s. Reads fail until"
+                + " the table lock is released. An operator can help: libra admin doctor")
             .formatted(
                 table == null
                     ? "The data at " + pathsOf(read).get(0)

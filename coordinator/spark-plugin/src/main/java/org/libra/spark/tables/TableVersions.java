@@ -95,7 +95,8 @@ public final class TableVersions {
     } catch (InterruptedException cancelled) {
       throw Errors.throwUnchecked(cancelled);
     } catch (Exception error) {
-      LOG.debug("the files of {} are listed for each statement", folder, error);
+      LOG.debug(
+          "cannot get the version of {}; each statement lists its files" + " again", folder, error);
       return null;
     }
   }

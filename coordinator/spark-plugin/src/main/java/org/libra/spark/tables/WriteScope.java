@@ -62,7 +62,7 @@ public final class WriteScope {
       Path folder = target.call();
       return folder == null ? "" : nameOf(folder);
     } catch (Exception error) {
-      LOG.debug("the folder of a write is not known", error);
+      LOG.debug("cannot determine the target folder of a write", error);
       return "";
     }
   }

@@ -87,8 +87,8 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
         throw Errors.raise(
             "UNSUPPORTED_FEATURE",
             "0A000",
-            "EXPLAIN cannot take EXECUTE IMMEDIATE, because Spark would run its statement. Explain"
-                + " that statement itself.");
+            "EXPLAIN does not support EXECUTE IMMEDIATE, because Spark would run the inner"
+                + " statement. Use EXPLAIN on the inner statement.");
       }
       if (plan instanceof Call call && call.execute()) {
         VisibleChanges.noteScript();

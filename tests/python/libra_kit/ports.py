@@ -1,27 +1,31 @@
 """Unmodified clients for each port. `run` returns the first value of a statement as text, and repeats nothing."""
 
-import libra_kit
+import ssl
+
 import pyspark
 from adbc_driver_flightsql import dbapi
 from pyhive import hive
 from TCLIService.ttypes import TGetInfoReq, TGetInfoType
+from thrift.transport.TSSLSocket import TSSLSocket
+from thrift_sasl import TSaslClientTransport
 
-POOL = "reports"
+from . import clients
 
 
 def first(rows):
     return str(rows[0][0]) if rows and len(rows[0]) else ""
 
 
-def remote(address, token):
-    return f"sc://{address}/;authorization=Bearer%20{token};x-libra-pool={POOL}"
-
-
 class Client:
-    def __init__(self, address, user, token):
-        self.address, self.user, self.token = address, user, token
+    """With `tls`, SSL_CERT_FILE and GRPC_DEFAULT_SSL_ROOTS_FILE_PATH must name the CA."""
+
+    def __init__(self, address, user, token, pool="reports", tls=False):
+        self.address, self.user, self.token, self.pool, self.tls = address, user, token, pool, tls
         self.name = f"{type(self).__name__}-{user}"
         self.connect()
+
+    def remote(self):
+        return f"sc://{self.address}/;authorization=Bearer%20{self.token};x-libra-pool={self.pool}" + ";use_ssl=true" * self.tls
 
     def connect(self):
         pass
@@ -35,10 +39,10 @@ class Client:
 
 class Rest(Client):
     def connect(self):
-        self.api = libra_kit.Rest(self.address, self.token)
+        self.api = clients.Rest(self.address, self.token)
 
     def run(self, sql):
-        statement = self.api.run(sql, pool=POOL)
+        statement = self.api.run(sql, pool=self.pool)
         if statement["state"] != "succeeded":
             raise RuntimeError(statement["error"])
         return first(statement["result"]["rows"])
@@ -49,7 +53,7 @@ class Rest(Client):
 
 class PySpark(Client):
     def connect(self):
-        self.spark = libra_kit.spark_session(remote(self.address, self.token))
+        self.spark = clients.spark_session(self.remote())
 
     def run(self, sql):
         return first(self.spark.sql(sql).collect())
@@ -70,7 +74,7 @@ class Jdbc(Client):
     shells = []
 
     def connect(self):
-        self.shell = libra_kit.JdbcShell(remote(self.address, self.token))
+        self.shell = clients.JdbcShell(self.remote())
         self.shells.append(self.shell.process)
 
     def run(self, sql):
@@ -93,8 +97,8 @@ class DbApi(Client):
 
 class Adbc(DbApi):
     def connect(self):
-        options = {"adbc.flight.sql.authorization_header": f"Bearer {self.token}", "adbc.flight.sql.rpc.call_header.x-libra-pool": POOL}
-        self.connection = dbapi.connect(f"grpc+tcp://{self.address}", options, autocommit=True)
+        options = {"adbc.flight.sql.authorization_header": f"Bearer {self.token}", "adbc.flight.sql.rpc.call_header.x-libra-pool": self.pool}
+        self.connection = dbapi.connect(f"grpc+{'tls' if self.tls else 'tcp'}://{self.address}", options, autocommit=True)
 
     def idle(self):
         self.connection.adbc_get_info()
@@ -103,7 +107,12 @@ class Adbc(DbApi):
 class PyHive(DbApi):
     def connect(self):
         host, port = self.address.rsplit(":", 1)
-        self.connection = hive.connect(host, int(port), username=self.user, password=self.token, auth="LDAP", configuration={"libra.pool": POOL})
+        login = {"host": host, "port": int(port), "password": self.token, "auth": "LDAP"}
+        if self.tls:
+            socket = TSSLSocket(host, int(port), ssl_context=ssl.create_default_context(), validate_callback=lambda *_: None)
+            sasl = hive.get_installed_sasl(host, "PLAIN", username=self.user, password=self.token)
+            login = {"thrift_transport": TSaslClientTransport(lambda: sasl, "PLAIN", socket)}
+        self.connection = hive.connect(username=self.user, configuration={"libra.pool": self.pool}, **login)
 
     def idle(self):
         # Hive's JDBC driver sends this for `isValid()`, and beeline when it connects.
@@ -113,7 +122,7 @@ class PyHive(DbApi):
 
 class Livy(Client):
     def connect(self):
-        self.session = libra_kit.LivySession(self.address, self.token, queue=POOL)
+        self.session = clients.LivySession(self.address, self.token, self.tls, queue=self.pool)
 
     def run(self, sql):
         return first(self.session.sql(sql))

@@ -7,7 +7,7 @@ use std::fs;
 const LISTEN_STATE: &str = "0A";
 
 /// Returns the TCP ports on which processes of this process's user listen.
-pub(crate) fn own_ports() -> BTreeSet<u16> {
+pub fn own_ports() -> BTreeSet<u16> {
     let user = rustix::process::geteuid().as_raw().to_string();
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
     let tables = tables

@@ -1,0 +1,322 @@
+//! The soak test: Libra runs for hours with all its features, while its processes are killed and paused.
+//!
+//! This file starts the processes, and [`faults`] disturbs them. `users.py` has the users, and checks their answers.
+//! [`resources`] checks that the processes which are never killed do not grow.
+//!
+//! **Invariant:** the scenario does only what a service manager does: it starts killed coordinators and the metastore
+//! again. It runs no command of an operator.
+
+mod faults;
+mod resources;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::json;
+
+use super::steps::{add_outcome, printed_steps};
+use super::{Options, Scenario};
+use crate::dice::Dice;
+use crate::harness::{
+    ADMIN_TOKEN, Certificates, Cluster, GroupProcess, Lake, Standalone, create_token, libra,
+    pyspark, sleep_for,
+};
+use crate::report::Report;
+use crate::scene::NOWHERE;
+use faults::Fault;
+use resources::Resources;
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios/soak/users.py");
+/// If a user gets no answer for this long, an operator would have to act.
+const STEP_WITHIN: Duration = Duration::from_secs(900);
+/// The coordinator and the server group that no fault hits.
+const STEADY_NODE: u64 = 1;
+const STEADY_GROUP: &str = "default";
+const DISTURBED_GROUP: &str = "bi";
+/// Retention is short, so that it explains no growth after the first half hour.
+const SETTINGS: [(&str, &str); 8] = [
+    ("libra.session.mode", "SHARED"),
+    ("libra.session.timeout-minutes", "10"),
+    ("libra.rights", "on"),
+    ("libra.results.sole-writer", "true"),
+    ("libra.results.retention-minutes", "10"),
+    ("libra.results.idempotency-minutes", "20"),
+    ("libra.history.statements", "500"),
+    ("libra.batches.max-restart-pause-seconds", "10"),
+];
+
+/// Users work on all ports, with TLS, privileges, policies, Delta on S3, a stream and a dashboard. Coordinators, Spark and the
+/// metastore are killed and paused: 120 minutes (short: 10).
+#[derive(Debug, clap::Args)]
+pub(super) struct Soak {}
+
+/// All processes of a run. The coordinators end first, so that they launch nothing more.
+struct Site {
+    cluster: Cluster,
+    spark: Standalone,
+    lake: Lake,
+    certificates: Certificates,
+    folder: tempfile::TempDir,
+}
+
+/// A run: its processes, its users, and what they have consumed so far.
+struct Run {
+    users: GroupProcess,
+    site: Site,
+    resources: Resources,
+}
+
+impl Scenario for Soak {
+    async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
+        let length = Duration::from_mins(options.count(10, 120) as u64);
+        let site = Site::start().await?;
+        let kept = options
+            .report
+            .as_deref()
+            .unwrap_or(site.folder.path())
+            .to_owned();
+        fs::create_dir_all(&kept)?;
+        let mut run = Run {
+            users: site.start_users(options, &kept).await?,
+            resources: Resources::default(),
+            site,
+        };
+        let outcome = run.disturb(length, options, report).await;
+        run.resources.save(&kept)?;
+        for id in run.site.cluster.ids() {
+            fs::write(
+                kept.join(format!("node-{id}.log")),
+                run.site.cluster.node(id)?.log()?,
+            )?;
+        }
+        if let Err(error) = &outcome {
+            report.note(format!("{error:#}"));
+            report.inconclusive("the run has not reached its length".to_owned());
+        }
+        run.resources.judge(report);
+        run.site.ask_doctor(report).await?;
+        fs::write(run.site.folder.path().join("stop"), "")?;
+        run.users.ended(STEP_WITHIN).await?;
+        add_outcome(&run.users.printed()?, report).with_context(|| run.users.tail(40))?;
+        for count in [
+            "writes that succeeded",
+            "shortcuts",
+            "refusals",
+            "rows of the stream",
+        ] {
+            report.require(count, 1);
+        }
+        Ok(())
+    }
+}
+
+impl Run {
+    /// Injects one fault after the other, until the time is over. Each round has all kinds, in a random order.
+    async fn disturb(
+        &mut self,
+        length: Duration,
+        options: &Options,
+        report: &mut Report,
+    ) -> Result<()> {
+        self.until_more_steps(1, report).await?;
+        // The measurements begin when all users work.
+        self.resources = Resources::default();
+        let (began, mut dice, mut round) = (Instant::now(), Dice::new(options.seed, 0), Vec::new());
+        for turn in 0.. {
+            let calm = Duration::from_secs(dice.below(options.pick(1, 120)));
+            self.wait(calm.min(length.saturating_sub(began.elapsed())))
+                .await?;
+            if began.elapsed() >= length {
+                break;
+            }
+            if round.is_empty() {
+                round.extend(Fault::ALL);
+            }
+            let fault = round.swap_remove(usize::try_from(dice.below(round.len() as u64))?);
+            self.site.announce(2 * turn + 1, &format!("{fault:?}"))?;
+            self.inject(fault, &mut dice)
+                .await
+                .with_context(|| format!("{fault:?}"))?;
+            report.add(format!("faults: {fault:?}"), 1);
+            // The first of the two may have begun before the fault.
+            self.until_more_steps(2, report)
+                .await
+                .with_context(|| format!("after {fault:?}"))?;
+            self.site.announce(2 * turn + 2, "calm")?;
+        }
+        Ok(())
+    }
+
+    /// Waits, and measures meanwhile.
+    async fn wait(&mut self, time: Duration) -> Result<()> {
+        let began = Instant::now();
+        while began.elapsed() < time {
+            self.resources.sample(&self.site)?;
+            // The proxy would remember all of them.
+            self.site.lake.store.proxy.take_requests();
+            sleep_for(Duration::from_secs(1)).await;
+        }
+        Ok(())
+    }
+
+    /// The script prints a step whenever each of its users has succeeded again.
+    async fn until_more_steps(&mut self, more: usize, report: &mut Report) -> Result<()> {
+        let (began, wanted) = (Instant::now(), printed_steps(&self.users)?.len() + more);
+        while printed_steps(&self.users)?.len() < wanted {
+            ensure!(self.users.exited()?.is_none(), "{}", self.users.tail(40));
+            if began.elapsed() > STEP_WITHIN {
+                report.broken("a user cannot work until somebody acts");
+                anyhow::bail!("{}", self.users.tail(40));
+            }
+            self.wait(Duration::from_secs(1)).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Site {
+    async fn start() -> Result<Self> {
+        let (spark, lake, certificates) = tokio::try_join!(
+            Standalone::start(16, 16),
+            Lake::start(),
+            Certificates::new(&[])
+        )?;
+        let (spark, folder) = (spark.on_lake(&lake), tempfile::tempdir()?);
+        let mut builder = spark
+            .configure_cluster(Cluster::on(NOWHERE))
+            .with_logins()
+            .set("spark.catalog.metastore", lake.metastore.uri())
+            .set("spark.catalog.warehouse", lake.metastore.warehouse());
+        for (key, value) in SETTINGS {
+            builder = builder.set(key, value);
+        }
+        for (group, max) in [(STEADY_GROUP, 1), (DISTURBED_GROUP, 2)] {
+            let scratch = scratch_of(folder.path(), group);
+            fs::create_dir(&scratch)?;
+            let config = json!({
+                "spark.cores.max": "3", "spark.executor.cores": "3", "spark.executor.instances": "1",
+                "spark.local.dir": scratch,
+                "spark.executor.extraJavaOptions": format!("-Djava.io.tmpdir={}", scratch.display()),
+            });
+            let key = |name| format!("spark.server-groups.{group}.{name}");
+            builder = builder
+                .set(&key("sharing"), "per-user")
+                .set(&key("min"), 1)
+                .set(&key("max"), max)
+                .set(&key("idle-minutes"), 3)
+                .set(&key("config"), config);
+        }
+        let mut cluster = builder.prepare().await?;
+        for id in cluster.ids() {
+            let node = cluster.node_mut(id)?;
+            for (name, file) in certificates.of_node(id) {
+                node.set_env(name, Some(&file));
+            }
+            node.api = node.api.with("https", certificates.client(None)?);
+        }
+        cluster.start_all()?;
+        cluster.wait_ready().await?;
+        let site = Self {
+            cluster,
+            spark,
+            lake,
+            certificates,
+            folder,
+        };
+        site.announce(0, "calm")?;
+        Ok(site)
+    }
+
+    async fn start_users(&self, options: &Options, logs: &Path) -> Result<GroupProcess> {
+        let (ca, mut tokens, mut nodes) =
+            (self.certificates.file("node-ca"), json!({}), Vec::new());
+        // The administrator comes last, because the first token of one ends the bootstrap token.
+        for user in ["alice", "bob", "admins"] {
+            let token = create_token(
+                self.cluster.node(STEADY_NODE)?,
+                ADMIN_TOKEN,
+                user,
+                Some(&ca),
+            );
+            tokens[user] = token.await?.into();
+        }
+        fs::write(
+            self.folder.path().join("token"),
+            tokens["admins"].as_str().context("no token")?,
+        )?;
+        for id in self.cluster.ids() {
+            let node = self.cluster.node(id)?;
+            let [connect, flight, thrift, livy] =
+                [node.connect(), node.flight(), node.thrift(), node.livy()]
+                    .map(|port| format!("127.0.0.1:{port}"));
+            nodes.push(json!({
+                "rest": node.api.base(), "connect": connect, "flight": flight, "thrift": thrift, "livy": livy,
+            }));
+        }
+        let setup = json!({
+            "seed": options.seed, "folder": self.folder.path(), "nodes": nodes, "tokens": tokens, "group": DISTURBED_GROUP,
+        });
+        let mut command = pyspark()?;
+        command.arg(SCRIPT).arg(setup.to_string());
+        command
+            .env("SSL_CERT_FILE", &ca)
+            .env("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", &ca);
+        let log = logs.join("users.log");
+        fs::write(&log, "")?;
+        GroupProcess::start("users.py", command, &log)
+    }
+
+    /// Tells the users which phase has begun. In a phase with an even number, nothing may fail.
+    fn announce(&self, phase: u32, name: &str) -> Result<()> {
+        let unfinished = self.folder.path().join("phase.new");
+        fs::write(&unfinished, format!("{phase} {name}"))?;
+        Ok(fs::rename(unfinished, self.folder.path().join("phase"))?)
+    }
+
+    /// A problem of `libra admin doctor` is something that an operator would have to mend.
+    async fn ask_doctor(&self, report: &mut Report) -> Result<()> {
+        let endpoint = format!("127.0.0.1:{}", self.cluster.node(STEADY_NODE)?.grpc());
+        let [token, ca] = [
+            self.folder.path().join("token"),
+            self.certificates.file("node-ca"),
+        ]
+        .map(|it| it.display().to_string());
+        let login = [
+            "admin",
+            "--endpoint",
+            &endpoint,
+            "--token-file",
+            &token,
+            "--ca",
+            &ca,
+        ];
+        let printed = libra(&[&login[..], &["doctor", "--output", "json"]].concat()).await?;
+        let answer: serde_json::Value = serde_json::from_str(&printed.out).context(printed.err)?;
+        for finding in answer["findings"].as_array().context("no findings")? {
+            let text = format!("doctor: {}: {}", finding["severity"], finding["what"]);
+            if finding["severity"] == "problem" {
+                report.broken(text);
+            } else {
+                report.note(text);
+            }
+        }
+        Ok(())
+    }
+
+    /// The processes of a server group whose command line has this class.
+    fn processes_of(&self, group: &str, class: &str) -> Result<Vec<u32>> {
+        let scratch = scratch_of(self.folder.path(), group).display().to_string();
+        let processes = self.spark.processes(&scratch)?.into_iter();
+        Ok(processes
+            .filter(|(_, command)| command.contains(class))
+            .map(|(pid, _)| pid)
+            .collect())
+    }
+}
+
+/// The folder for the temporary files of a server group. Its name marks the command lines of the group's processes.
+fn scratch_of(folder: &Path, group: &str) -> PathBuf {
+    folder.join(format!("scratch-{group}"))
+}

@@ -1,0 +1,316 @@
+"""The users of `libra-chaos soak`. Alice writes on all ports and has a dashboard and a stream. Bob tries what he may not.
+
+Each user repeats a step, and checks its answers. A step may fail only during a fault. The last line has the outcome, as JSON.
+"""
+
+import collections
+import contextlib
+import itertools
+import json
+import logging
+import os
+import random
+import re
+import sys
+import threading
+import time
+import uuid
+from pathlib import Path
+
+from libra_kit import DENIED, HttpError, Rest, ports, request
+
+SETUP = json.loads(sys.argv[1])
+FOLDER, TOKENS = Path(SETUP["folder"]), SETUP["tokens"]
+# No fault hits the server of the first pool.
+STEADY, DISTURBED, DASHBOARD = "default", "reports", "dashboards"
+PORTS = {ports.Rest: "rest", ports.PySpark: "connect", ports.Adbc: "flight", ports.PyHive: "thrift", ports.Livy: "livy"}
+# No answer and no error that Bob gets may have this word.
+HIDDEN = "classified"
+TABLES = f"""
+    CREATE SCHEMA soak;
+    GRANT ALL ON SCHEMA soak TO alice;
+    GRANT CODE TO alice;
+    GRANT PATH ON 's3a://lake/checkpoints' TO alice;
+    CREATE TABLE soak.marks (mark STRING) USING delta;
+    CREATE TABLE soak.ticks (value BIGINT) USING delta;
+    CREATE TABLE soak.counter USING delta AS SELECT 0 AS n;
+    CREATE TABLE soak.notices USING delta AS SELECT 'open' AS notice;
+    CREATE TABLE soak.pay USING delta AS SELECT * FROM VALUES ('eu', '{HIDDEN}-1234'), ('us', '{HIDDEN}-5678') AS v(region, card);
+    GRANT SELECT ON soak.pay TO bob;
+    CREATE POLICY region ON TABLE soak.pay ROW FILTER (region = 'eu');
+    CREATE POLICY card ON TABLE soak.pay COLUMN MASK card USING (right(card, 4))"""
+
+counts, broken, lock = collections.Counter(), [], threading.RLock()
+stop = threading.Event()
+# The outcome of each write, as in a statement's field `written`. It is unknown while the write runs.
+marks, increments = {}, {}
+# No fault hits the first node.
+admin = Rest(SETUP["nodes"][0]["rest"], TOKENS["admins"])
+
+
+def say(text):
+    with lock:
+        print(time.strftime("%T"), " ".join(text.split())[:700], flush=True)
+
+
+def count(name, more=1):
+    with lock:
+        counts[name] += more
+
+
+def expect(holds, problem):
+    if not holds:
+        broken.append(problem)
+        say(f"BROKEN: {problem}")
+
+
+def phase():
+    return (FOLDER / "phase").read_text()
+
+
+def outcomes(writes, *wanted):
+    return sum(outcome in wanted for outcome in list(writes.values()))
+
+
+def expect_fresh(what, writes, read):
+    """A read must see all writes that were acknowledged before it began, and none that is known to have failed."""
+    least = outcomes(writes, "yes")
+    found = int(read())
+    most = outcomes(writes, "yes", "unknown")
+    expect(least <= found <= most, f"{what} reads {found}, but {least} to {most} writes have taken effect")
+    count("reads that were checked")
+
+
+class User:
+    """Works through one node, and goes to the next one after an error."""
+
+    pause_seconds = 25
+
+    def __init__(self, name):
+        self.name, self.successes = name, 0
+        self.random = random.Random(f"{SETUP['seed']} {name}")
+        self.nodes = itertools.cycle(self.random.sample(SETUP["nodes"], len(SETUP["nodes"])))
+        self.node = next(self.nodes)
+
+    def connect(self, kind, user, pool):
+        return kind(self.node[PORTS[kind]], user, TOKENS[user], pool, tls=True)
+
+    def work(self):
+        while not stop.is_set():
+            before = phase()
+            try:
+                self.successes += self.step() is not False
+            except Exception as error:
+                is_calm = before == phase() and before.endswith("calm")
+                expect(not is_calm, f"{self.name} has an error without a fault: {error!r}"[:1000])
+                say(f"{self.name}, in phase {before}: {error!r}")
+                error_class = re.search(r"LIBRA_[A-Z_]+", repr(error))
+                count(f"errors during faults: {error_class[0] if error_class else type(error).__name__}")
+                self.node = next(self.nodes)
+            stop.wait(self.random.uniform(0.2, 1.8) * self.pause_seconds)
+
+
+def close_later(client):
+    """A client of a paused node can wait for long."""
+
+    def close():
+        with contextlib.suppress(Exception):
+            client.close()
+
+    threading.Thread(target=close, daemon=True).start()
+
+
+class Writer(User):
+    """Inserts a row through a temporary view, which must survive with the session. Then counts the rows of all writers."""
+
+    def __init__(self, kind, pool):
+        super().__init__(f"{kind.__name__}_{pool}")
+        self.kind, self.pool, self.client = kind, pool, None
+
+    def step(self):
+        try:
+            if not self.client:
+                self.client = self.connect(self.kind, "alice", self.pool)
+                self.client.run(f"CREATE OR REPLACE TEMPORARY VIEW {self.name} AS SELECT '{self.name}' AS writer")
+            self.insert()
+            expect_fresh(self.name, marks, lambda: self.client.run("SELECT count(*) FROM soak.marks"))
+        except Exception:
+            close_later(self.client)
+            self.client = None
+            raise
+
+    def insert(self):
+        number = uuid.uuid4().hex
+        mark = f"{self.name}-{number}"
+        marks[mark] = "unknown"
+        try:
+            self.client.run(f"INSERT INTO soak.marks SELECT concat(writer, '-{number}') FROM {self.name}")
+        except Exception as error:
+            if "(written: no)" in str(error):
+                marks[mark] = "no"
+            raise
+        marks[mark] = "yes"
+
+
+class Pipeline(User):
+    """Increments a counter. It repeats a request with its Idempotency-Key until some node has the outcome."""
+
+    def step(self):
+        key = uuid.uuid4().hex
+        increments[key] = "unknown"
+        statement = self.send("UPDATE soak.counter SET n = n + 1", key)
+        increments[key] = statement["written"]
+        count("writes with a second attempt or a recovered commit", statement.get("attempts", 1) > 1 or "recovered" in statement)
+        admin.rows_of(statement)
+
+    def send(self, sql, key):
+        while True:
+            try:
+                return Rest(self.node["rest"], TOKENS["alice"], {"Idempotency-Key": key}).run(sql, pool=DISTURBED)
+            except (OSError, HttpError) as error:
+                if getattr(error, "status", 500) < 500:
+                    raise
+                count("requests that were repeated with their key")
+                self.node = next(self.nodes)
+                time.sleep(1)
+
+
+class Compaction(User):
+    """Without it, each read of the marks would take longer than the one before."""
+
+    pause_seconds = 180
+
+    def step(self):
+        Rest(self.node["rest"], TOKENS["alice"]).sql("OPTIMIZE soak.marks", pool=STEADY)
+
+
+class Dashboard(User):
+    pause_seconds = 1
+
+    def step(self):
+        expect_fresh(self.name, increments, self.read)
+
+    def read(self):
+        api = Rest(self.node["rest"], TOKENS["alice"])
+        statement = api.run("SELECT n FROM soak.counter", pool=DASHBOARD)
+        count("shortcuts", statement.get("reusedBy") == "coordinator")
+        return api.rows_of(statement)[0][0]
+
+
+class StreamReader(User):
+    """An agent, on the endpoint for MCP. Its step succeeds if the stream has added rows."""
+
+    rows = 0
+
+    def step(self):
+        query = "SELECT concat_ws('/', count(*), count(DISTINCT value), coalesce(max(value) + 1, 0)) AS n FROM soak.ticks"
+        text = Rest(self.node["rest"], TOKENS["alice"]).tool("query", sql=query)
+        if not (found := re.search(r"(\d+)/(\d+)/(\d+)", text)):
+            raise RuntimeError(text)
+        rows, distinct, expected = map(int, found.groups())
+        expect(self.rows <= rows == distinct == expected, f"the stream had {self.rows} rows, and now has {found[0]}")
+        more, self.rows = rows - self.rows, rows
+        count("rows of the stream", more)
+        return more > 0
+
+
+class Intruder(User):
+    """Bob opens a new session for each step, on one port after the other."""
+
+    pause_seconds = 15
+
+    def __init__(self, name):
+        super().__init__(name)
+        self.places = itertools.cycle(itertools.product((STEADY, DISTURBED, DASHBOARD), PORTS))
+
+    def step(self):
+        pool, kind = next(self.places)
+        client = self.connect(kind, "bob", pool)
+        try:
+            seen = client.run("SELECT concat_ws(' ', collect_list(region || card)) FROM soak.pay")
+            expect(seen == "eu1234", f"{client.name} sees {seen} in spite of the policies")
+            self.is_refused(client, "INSERT INTO soak.marks VALUES ('of bob')")
+            admin.sql("GRANT SELECT ON soak.notices TO bob")
+            # The third answer can be a shortcut, which the REVOKE must end.
+            for _ in range(3):
+                client.run("SELECT notice FROM soak.notices")
+            admin.sql("REVOKE SELECT ON soak.notices FROM bob")
+            self.is_refused(client, "SELECT notice FROM soak.notices")
+        except Exception as error:
+            expect(HIDDEN not in repr(error), f"{client.name} sees a hidden value in {error!r}")
+            raise
+        finally:
+            close_later(client)
+
+    @staticmethod
+    def is_refused(client, sql):
+        try:
+            client.run(sql)
+        except Exception as error:
+            if DENIED not in str(error):
+                raise
+            count("refusals")
+        else:
+            expect(False, f"{client.name} has run {sql}")
+
+
+def prepare():
+    pool = {"weight": 1, "minShare": 0, "schedulingMode": "FAIR"}
+    admin.call("PUT", f"pools/{DISTURBED}", pool | {"serverGroup": SETUP["group"]})
+    # The stream's batch would suspend the shortcuts of a pool without a staleness. Completed writes still count at once.
+    admin.call("PUT", f"pools/{DASHBOARD}", pool | {"serverGroup": SETUP["group"], "maxStalenessSeconds": 60})
+    for sql in TABLES.split(";"):
+        admin.sql(sql)
+    alice = Rest(admin.url, TOKENS["alice"])
+    program = Path(__file__).with_name("stream.py").read_bytes()
+    request("PUT", f"{alice.url}/api/v1/files/stream.py", program, alice.headers | {"Content-Type": "application/octet-stream"}).close()
+    size = {"spark.cores.max": "1", "spark.executor.cores": "1"}
+    alice.call("POST", "batches", {"file": "libra:stream.py", "restart": "on-failure", "conf": size})
+
+
+def check_tables():
+    rows = collections.Counter(json.loads(admin.sql("SELECT to_json(collect_list(mark)) FROM soak.marks")[0][0]))
+    allowed = {"yes": [1], "no": [0], "unknown": [0, 1]}
+    for mark in rows.keys() | marks.keys():
+        outcome = marks.get(mark, "no")
+        expect(rows[mark] in allowed[outcome], f"the table has {mark} {rows[mark]} times, after `written: {outcome}`")
+    expect_fresh("the last query", increments, lambda: admin.sql("SELECT n FROM soak.counter")[0][0])
+    for name, outcome in [("succeeded", "yes"), ("failed without a change", "no"), ("have an unknown outcome for their client", "unknown")]:
+        count(f"writes that {name}", outcomes(marks, outcome) + outcomes(increments, outcome))
+
+
+def main():
+    # PySpark logs the server's stack trace of each error.
+    logging.disable()
+    prepare()
+    writers = [Writer(kind, DISTURBED) for kind in PORTS] + [Writer(kind, STEADY) for kind in (ports.Rest, ports.PySpark)]
+    watched = [*writers, Pipeline("pipeline"), Dashboard("dashboard"), StreamReader("agent"), Intruder("bob")]
+    threads = [threading.Thread(target=it.work, daemon=True) for it in [*watched, Compaction("compaction")]]
+    for thread in threads:
+        thread.start()
+    seen, said_at, last_phase = {it: 0 for it in watched}, time.monotonic(), None
+    while not (FOLDER / "stop").exists():
+        waiting = [it.name for it in watched if it.successes == seen[it]]
+        if last_phase != (last_phase := phase()):
+            say(f"phase {last_phase}")
+        if not waiting:
+            seen, said_at = {it: it.successes for it in watched}, time.monotonic()
+            with lock:
+                print("step done", flush=True)
+        elif time.monotonic() - said_at > 60:
+            said_at = time.monotonic()
+            say(f"without a success since the last step: {waiting}")
+        time.sleep(0.5)
+    stop.set()
+    deadline = time.monotonic() + 300
+    for thread in threads:
+        thread.join(max(0, deadline - time.monotonic()))
+    expect(not any(it.is_alive() for it in threads), "the last step of a user does not end")
+    check_tables()
+    print(json.dumps({"counts": counts, "broken": broken}), flush=True)
+    # Threads of the clients would keep this process alive.
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,312 @@
+//! This build can read what each release has written, and breaks nothing in its REST API.
+//!
+//! `tests/releases/VERSION.tar.gz` has what [`record`] has made with that release. `tests/run lint` compares its `.proto`
+//! files. With `LIBRA_TEST_RENEW=1`, the last test adds the archive of this version, unless it exists.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+use libra_tests::harness::{
+    ADMIN_TOKEN, Libra, LibraBuilder, ProcessOptions, create_token, libra, until,
+};
+use libra_tests::scene::{TIME_LIMIT, succeeded};
+use libra_tests::stub::process::StubProcess;
+use serde_json::{Value, json};
+
+use crate::security::policies::{ask, filter, rights_of_next_statement, stub_with_rights};
+use crate::support::{Admin, Client};
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+const WRITE: &str = r#"POST sessions/default/statements?wait=30 idempotency-key:once {"code": "/* stub: writes=1 */ INSERT INTO t SELECT 1"}"#;
+/// What is compared, and the fields that differ from one start to the next.
+const READS: [&str; 8] = [
+    "pools/kept",
+    "rights",
+    "policies",
+    "groups",
+    "usage",
+    "statements/job-2",
+    "statements/job-3",
+    "statements/job-4",
+];
+const VOLATILE: [&str; 5] = ["rows", "links", "running", "queued", "next"];
+/// A result in a file. A backup does not have it.
+const RESULT: &str = "statements/job-2/result?limit=3&offset=2000";
+
+/// A node whose data are in `home`. Nothing expires within ten years.
+fn node_in(home: &Path, stub: &StubProcess) -> LibraBuilder {
+    let options = ProcessOptions {
+        home: Some(home.to_owned()),
+        ..ProcessOptions::default()
+    };
+    Libra::on(stub.connection_string())
+        .process_options(options)
+        .with_logins()
+        .set("libra.rights", "on")
+        .set("libra.history.days", 3_650)
+        .set("libra.results.retention-minutes", 5_256_000)
+        .set("libra.results.idempotency-minutes", 5_256_000)
+}
+
+/// Fills `folder` with the data, the backup and the interfaces of this build, and with the answers that it gave.
+async fn record(folder: &Path) -> Result<()> {
+    let stub = stub_with_rights().await?;
+    let mut node = node_in(folder, &stub).start().await?;
+    let token = create_token(&node, ADMIN_TOKEN, "alice --group analysts", None).await?;
+    let (alice, root) = (
+        Client::with_token(&node.api, &token),
+        Client::with_token(&node.api, ADMIN_TOKEN),
+    );
+    let admin = Admin::with_token(&node, ADMIN_TOKEN);
+    rights_of_next_statement(&stub, &alice).await?;
+    ask(&stub, "policy", "create", filter()).await?;
+    admin.script("$ rights grant SELECT hr.pay --to alice $ pools set kept --weight 7 $ pools pause kept").await?;
+    for directive in ["rows=3000", "error=DIVIDE_BY_ZERO"] {
+        let body = json!({"code": format!("/* stub: {directive} */ SELECT 1"), "tags": ["kept"]});
+        alice
+            .json(&format!("POST sessions/default/statements?wait=30 {body}"))
+            .await?;
+    }
+    // What follows is only in the log.
+    admin.script("$ snapshot").await?;
+    alice.json(WRITE).await?;
+    alice
+        .json(r#"POST sessions/default/statements {"code": "SELECT 5", "pool": "kept"}"#)
+        .await?;
+    until("the history", TIME_LIMIT, || async {
+        Ok(root
+            .get("usage")
+            .await?
+            .to_string()
+            .contains(r#""statements":4"#))
+    })
+    .await?;
+
+    let mut answers = json!({"token": token, RESULT: root.get(RESULT).await?});
+    for path in READS {
+        answers[path] = without(root.get(path).await?, &VOLATILE);
+    }
+    fs::write(folder.join("answers.json"), format!("{answers:#}"))?;
+    fs::write(
+        folder.join("openapi.json"),
+        format!("{:#}", root.get("/api-docs").await?),
+    )?;
+    admin
+        .script(&format!(
+            "$ backup {}",
+            folder.join("libra.backup").display()
+        ))
+        .await?;
+    node.stop().await?;
+    let sources = ["proto/proto", "deploy/application.yml"];
+    run(Command::new("cp")
+        .current_dir(ROOT)
+        .arg("-r")
+        .args(sources)
+        .arg(folder))
+}
+
+/// Checks this build against what [`record`] has put into `folder`.
+async fn check(folder: &Path) -> Result<()> {
+    let read = |name| {
+        anyhow::Ok(serde_json::from_slice::<Value>(&fs::read(
+            folder.join(name),
+        )?)?)
+    };
+    let (answers, stub, empty) = (
+        read("answers.json")?,
+        stub_with_rights().await?,
+        tempfile::tempdir()?,
+    );
+    let restored = node_in(empty.path(), &stub).start().await?;
+    let restore = format!("$ restore {} --yes", folder.join("libra.backup").display());
+    Admin::with_token(&restored, ADMIN_TOKEN)
+        .until_script(&restore)
+        .await?;
+    let upgraded = node_in(folder, &stub).start().await?;
+    for node in [&restored, &upgraded] {
+        let root = Client::with_token(&node.api, ADMIN_TOKEN);
+        for path in READS {
+            contains(&root.get(path).await?, &answers[path], path)?;
+        }
+        let alice = Client::with_token(&node.api, answers["token"].as_str().context("no token")?);
+        ensure!(
+            alice.json(WRITE).await?["jobId"] == "job-4",
+            "the write has run again"
+        );
+    }
+    let root = Client::with_token(&upgraded.api, ADMIN_TOKEN);
+    contains(&root.get(RESULT).await?, &answers[RESULT], RESULT)?;
+    Admin::with_token(&upgraded, ADMIN_TOKEN)
+        .script("$ pools resume kept")
+        .await?;
+    succeeded(
+        &upgraded
+            .api
+            .with_token(ADMIN_TOKEN)?
+            .ended("job-5", TIME_LIMIT)
+            .await?,
+    )?;
+
+    keeps_api(&root.get("/api-docs").await?, &read("openapi.json")?)?;
+    let file = folder.join("application.yml").display().to_string();
+    libra(&["serve", "--check", "--config", &file])
+        .await?
+        .expect(0)?;
+    Ok(())
+}
+
+fn without(mut value: Value, fields: &[&str]) -> Value {
+    match &mut value {
+        Value::Object(object) => {
+            // A property of a schema can have such a name too.
+            object.retain(|name, it| !fields.contains(&name.as_str()) || it.get("type").is_some());
+            object
+                .values_mut()
+                .for_each(|it| *it = without(it.take(), fields));
+        }
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|it| *it = without(it.take(), fields)),
+        _ => {}
+    }
+    value
+}
+
+/// Checks that `new` has all fields and items of `old`. It may have more, and its items may be in another order.
+fn contains(new: &Value, old: &Value, place: &str) -> Result<()> {
+    match old {
+        Value::Object(fields) if new.is_object() => fields
+            .iter()
+            .try_for_each(|(name, old)| contains(&new[name], old, &format!("{place}.{name}"))),
+        Value::Array(items) if new.is_array() => items.iter().try_for_each(|old| {
+            let is_kept = new
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|new| contains(new, old, place).is_ok());
+            ensure!(is_kept, "{place} has lost {old}, and is now {new}");
+            Ok(())
+        }),
+        _ => {
+            ensure!(new == old, "{place} was {old}, and is now {new}");
+            Ok(())
+        }
+    }
+}
+
+/// Checks that an OpenAPI document has only grown, and that old requests need no new parameter or field.
+fn keeps_api(new: &Value, old: &Value) -> Result<()> {
+    let texts = ["info", "description", "summary", "example", "examples"];
+    contains(new, &without(old.clone(), &texts), "the API")?;
+    for (path, operations) in old["paths"].as_object().context("no paths")? {
+        for method in operations.as_object().into_iter().flat_map(|it| it.keys()) {
+            let [now, before] = [new, old].map(|document| {
+                let operation = &document["paths"][path][method];
+                required_in(
+                    &json!([operation["parameters"], operation["requestBody"]]),
+                    document,
+                )
+            });
+            ensure!(now <= before, "{method} {path} requires more than before");
+        }
+    }
+    Ok(())
+}
+
+/// The number of required parameters and fields in a part of `document`, and in the schemas to which it refers.
+fn required_in(part: &Value, document: &Value) -> usize {
+    let of_field = |(name, value): (&String, &Value)| match (name.as_str(), value) {
+        ("required", Value::Bool(is_required)) => usize::from(*is_required),
+        ("required", Value::Array(names)) => names.len(),
+        ("$ref", Value::String(link)) => document
+            .pointer(&link[1..])
+            .map_or(0, |it| required_in(it, document)),
+        _ => required_in(value, document),
+    };
+    match part {
+        Value::Object(fields) => fields.iter().map(of_field).sum(),
+        Value::Array(items) => items.iter().map(|it| required_in(it, document)).sum(),
+        _ => 0,
+    }
+}
+
+fn run(command: &mut Command) -> Result<()> {
+    ensure!(command.status()?.success(), "{command:?} has failed");
+    Ok(())
+}
+
+fn archives() -> PathBuf {
+    Path::new(ROOT).join("tests/releases")
+}
+
+#[test]
+fn an_api_may_grow_but_lose_nothing_and_require_no_more() {
+    let old = json!({
+        "paths": {"/a": {"post": {"summary": "Runs", "parameters": [], "requestBody": {"$ref": "#/A"}}}},
+        "A": {"required": ["code"], "properties": {"code": {"type": "string"}, "description": {"type": "string"}}},
+    });
+    for (place, value, is_kept) in [
+        ("/paths/~1a/post/summary", json!("Submits"), true),
+        (
+            "/paths/~1a/post/parameters",
+            json!([{"name": "wait", "required": false}]),
+            true,
+        ),
+        (
+            "/paths/~1a/post/parameters",
+            json!([{"name": "wait", "required": true}]),
+            false,
+        ),
+        ("/paths/~1a", json!({}), false),
+        ("/A/required", json!(["code", "description"]), false),
+        ("/A/properties/description/type", json!("integer"), false),
+    ] {
+        let mut new = old.clone();
+        *new.pointer_mut(place).unwrap() = value;
+        assert_eq!(keeps_api(&new, &old).is_ok(), is_kept, "{new}");
+    }
+}
+
+#[tokio::test]
+async fn the_data_the_backup_and_the_api_of_each_release_still_work() -> Result<()> {
+    let archives = fs::read_dir(archives())?.collect::<Result<Vec<_>, _>>()?;
+    ensure!(!archives.is_empty());
+    for archive in archives {
+        let folder = tempfile::tempdir()?;
+        run(Command::new("tar")
+            .arg("-xf")
+            .arg(archive.path())
+            .current_dir(&folder))?;
+        check(folder.path())
+            .await
+            .with_context(|| format!("{}", archive.path().display()))?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn this_build_can_be_recorded_as_a_release() -> Result<()> {
+    let (folder, scratch) = (tempfile::tempdir()?, tempfile::NamedTempFile::new()?);
+    record(folder.path()).await?;
+    let options = [
+        "--owner=0",
+        "--group=0",
+        "--numeric-owner",
+        "--sort=name",
+        "-czf",
+    ];
+    run(Command::new("tar")
+        .args(options)
+        .arg(scratch.path())
+        .arg(".")
+        .current_dir(&folder))?;
+    check(folder.path()).await?;
+    let archive = archives().join(concat!(env!("CARGO_PKG_VERSION"), ".tar.gz"));
+    if std::env::var_os("LIBRA_TEST_RENEW").is_some() && !archive.exists() {
+        fs::write(archive, fs::read(scratch)?)?;
+    }
+    Ok(())
+}
