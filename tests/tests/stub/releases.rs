@@ -1,10 +1,10 @@
 //! This build can read what each release has written, and breaks nothing in its REST API.
 //!
 //! `tests/releases/VERSION.tar.gz` has what [`record`] has made with that release. `tests/run lint` compares its `.proto`
-//! files. With `LIBRA_TEST_RENEW=1`, the last test adds the archive of this version, unless it exists.
+//! files. With `LIBRA_TEST_RENEW=1`, the test adds the archive of this version, unless it exists.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
@@ -14,56 +14,72 @@ use libra_tests::harness::{
 use libra_tests::scene::{TIME_LIMIT, succeeded};
 use libra_tests::stub::process::StubProcess;
 use serde_json::{Value, json};
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
 
-use crate::security::policies::{ask, filter, rights_of_next_statement, stub_with_rights};
+use crate::security::policies::{ask, filter, stub_with_rights, submit};
 use crate::support::{Admin, Client};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const WRITE: &str = r#"POST sessions/default/statements?wait=30 idempotency-key:once {"code": "/* stub: writes=1 */ INSERT INTO t SELECT 1"}"#;
 /// What is compared, and the fields that differ from one start to the next.
 const READS: [&str; 8] = [
-    "pools/kept",
+    "pools",
     "rights",
     "policies",
     "groups",
-    "usage",
+    "statements?state=cancelled&text=hang",
     "statements/job-2",
-    "statements/job-3",
     "statements/job-4",
+    "statements/job-5",
 ];
 const VOLATILE: [&str; 5] = ["rows", "links", "running", "queued", "next"];
 /// A result in a file. A backup does not have it.
-const RESULT: &str = "statements/job-2/result?limit=3&offset=2000";
+const RESULT: &str = "statements/job-3/result?limit=3&offset=2000";
+
+/// Spark's address is in the data, so it must always be the same. The harness gives out no port below 20,000.
+const SPARK: &str = "127.0.0.1:19002";
+
+/// Forwards the connections at [`SPARK`] to a stub.
+async fn forward(listener: TcpListener, stub: String) -> Result<()> {
+    loop {
+        let (mut node, _) = listener.accept().await?;
+        let mut spark = TcpStream::connect(&stub).await?;
+        tokio::spawn(async move { copy_bidirectional(&mut node, &mut spark).await });
+    }
+}
 
 /// A node whose data are in `home`. Nothing expires within ten years.
-fn node_in(home: &Path, stub: &StubProcess) -> LibraBuilder {
+fn node_in(home: &Path) -> LibraBuilder {
     let options = ProcessOptions {
         home: Some(home.to_owned()),
         ..ProcessOptions::default()
     };
-    Libra::on(stub.connection_string())
+    Libra::on(&format!("sc://{SPARK}"))
         .process_options(options)
         .with_logins()
         .set("libra.rights", "on")
+        .set("libra.results.retention-statements", 3)
+        .set("libra.session.timeout-minutes", 0)
         .set("libra.history.days", 3_650)
         .set("libra.results.retention-minutes", 5_256_000)
         .set("libra.results.idempotency-minutes", 5_256_000)
 }
 
 /// Fills `folder` with the data, the backup and the interfaces of this build, and with the answers that it gave.
-async fn record(folder: &Path) -> Result<()> {
-    let stub = stub_with_rights().await?;
-    let mut node = node_in(folder, &stub).start().await?;
+async fn record(folder: &Path, stub: &StubProcess) -> Result<()> {
+    let mut node = node_in(folder).start().await?;
     let token = create_token(&node, ADMIN_TOKEN, "alice --group analysts", None).await?;
     let (alice, root) = (
         Client::with_token(&node.api, &token),
         Client::with_token(&node.api, ADMIN_TOKEN),
     );
     let admin = Admin::with_token(&node, ADMIN_TOKEN);
-    rights_of_next_statement(&stub, &alice).await?;
-    ask(&stub, "policy", "create", filter()).await?;
+    submit(&alice, "hang").await?;
+    ensure!(ask(stub, "policy", "CREATE", filter()).await?["error"] == "");
+    alice.json("POST statements/job-1/cancel").await?;
     admin.script("$ rights grant SELECT hr.pay --to alice $ pools set kept --weight 7 $ pools pause kept").await?;
-    for directive in ["rows=3000", "error=DIVIDE_BY_ZERO"] {
+    for directive in ["rows=1", "rows=3000", "error=DIVIDE_BY_ZERO"] {
         let body = json!({"code": format!("/* stub: {directive} */ SELECT 1"), "tags": ["kept"]});
         alice
             .json(&format!("POST sessions/default/statements?wait=30 {body}"))
@@ -75,18 +91,16 @@ async fn record(folder: &Path) -> Result<()> {
     alice
         .json(r#"POST sessions/default/statements {"code": "SELECT 5", "pool": "kept"}"#)
         .await?;
-    until("the history", TIME_LIMIT, || async {
-        Ok(root
-            .get("usage")
-            .await?
-            .to_string()
-            .contains(r#""statements":4"#))
-    })
+    until(
+        "the first two statements to be only in the history",
+        TIME_LIMIT,
+        || async { Ok(root.status("GET statements/job-2/result").await? == 410) },
+    )
     .await?;
 
     let mut answers = json!({"token": token, RESULT: root.get(RESULT).await?});
     for path in READS {
-        answers[path] = without(root.get(path).await?, &VOLATILE);
+        answers[path] = without(&root.get(path).await?, &VOLATILE);
     }
     fs::write(folder.join("answers.json"), format!("{answers:#}"))?;
     fs::write(
@@ -115,25 +129,24 @@ async fn check(folder: &Path) -> Result<()> {
             folder.join(name),
         )?)?)
     };
-    let (answers, stub, empty) = (
-        read("answers.json")?,
-        stub_with_rights().await?,
-        tempfile::tempdir()?,
-    );
-    let restored = node_in(empty.path(), &stub).start().await?;
+    let (answers, empty) = (read("answers.json")?, tempfile::tempdir()?);
+    let restored = node_in(empty.path()).start().await?;
     let restore = format!("$ restore {} --yes", folder.join("libra.backup").display());
     Admin::with_token(&restored, ADMIN_TOKEN)
         .until_script(&restore)
         .await?;
-    let upgraded = node_in(folder, &stub).start().await?;
+    let upgraded = node_in(folder).start().await?;
     for node in [&restored, &upgraded] {
         let root = Client::with_token(&node.api, ADMIN_TOKEN);
         for path in READS {
-            contains(&root.get(path).await?, &answers[path], path)?;
+            let compare = async || contains(&root.get(path).await?, &answers[path], path);
+            // The history gets the statements of the registry a moment after the start.
+            let _ = until(path, TIME_LIMIT, || async { Ok(compare().await.is_ok()) }).await;
+            compare().await?;
         }
         let alice = Client::with_token(&node.api, answers["token"].as_str().context("no token")?);
         ensure!(
-            alice.json(WRITE).await?["jobId"] == "job-4",
+            alice.json(WRITE).await?["jobId"] == "job-5",
             "the write has run again"
         );
     }
@@ -146,7 +159,7 @@ async fn check(folder: &Path) -> Result<()> {
         &upgraded
             .api
             .with_token(ADMIN_TOKEN)?
-            .ended("job-5", TIME_LIMIT)
+            .ended("job-6", TIME_LIMIT)
             .await?,
     )?;
 
@@ -158,21 +171,29 @@ async fn check(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-fn without(mut value: Value, fields: &[&str]) -> Value {
-    match &mut value {
-        Value::Object(object) => {
-            // A property of a schema can have such a name too.
-            object.retain(|name, it| !fields.contains(&name.as_str()) || it.get("type").is_some());
-            object
-                .values_mut()
-                .for_each(|it| *it = without(it.take(), fields));
-        }
-        Value::Array(items) => items
-            .iter_mut()
-            .for_each(|it| *it = without(it.take(), fields)),
-        _ => {}
+/// Removes these fields at all levels, except where they are the names of a schema's properties.
+fn without(value: &Value, fields: &[&str]) -> Value {
+    let field = |(name, value): (&String, &Value)| {
+        let properties = value.as_object().filter(|_| name == "properties");
+        let properties = properties.map(|all| {
+            all.iter()
+                .map(|(name, it)| (name, without(it, fields)))
+                .collect()
+        });
+        (
+            name.clone(),
+            properties.unwrap_or_else(|| without(value, fields)),
+        )
+    };
+    match value {
+        Value::Object(all) => all
+            .iter()
+            .filter(|(name, _)| !fields.contains(&name.as_str()))
+            .map(field)
+            .collect(),
+        Value::Array(items) => items.iter().map(|it| without(it, fields)).collect(),
+        other => other.clone(),
     }
-    value
 }
 
 /// Checks that `new` has all fields and items of `old`. It may have more, and its items may be in another order.
@@ -200,7 +221,7 @@ fn contains(new: &Value, old: &Value, place: &str) -> Result<()> {
 /// Checks that an OpenAPI document has only grown, and that old requests need no new parameter or field.
 fn keeps_api(new: &Value, old: &Value) -> Result<()> {
     let texts = ["info", "description", "summary", "example", "examples"];
-    contains(new, &without(old.clone(), &texts), "the API")?;
+    contains(new, &without(old, &texts), "the API")?;
     for (path, operations) in old["paths"].as_object().context("no paths")? {
         for method in operations.as_object().into_iter().flat_map(|it| it.keys()) {
             let [now, before] = [new, old].map(|document| {
@@ -238,10 +259,6 @@ fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-fn archives() -> PathBuf {
-    Path::new(ROOT).join("tests/releases")
-}
-
 #[test]
 fn an_api_may_grow_but_lose_nothing_and_require_no_more() {
     let old = json!({
@@ -270,43 +287,43 @@ fn an_api_may_grow_but_lose_nothing_and_require_no_more() {
     }
 }
 
+/// Also records this build, so that the next release can.
 #[tokio::test]
 async fn the_data_the_backup_and_the_api_of_each_release_still_work() -> Result<()> {
-    let archives = fs::read_dir(archives())?.collect::<Result<Vec<_>, _>>()?;
+    let (stub, folder) = (stub_with_rights().await?, tempfile::tempdir()?);
+    // The archived sessions are of another Spark. With this, they are restored.
+    stub.configure(json!({"keeps_state": true})).await?;
+    let address = stub.connection_string().replace("sc://", "");
+    tokio::spawn(forward(TcpListener::bind(SPARK).await?, address));
+    record(folder.path(), &stub).await?;
+    let archives = Path::new(ROOT).join("tests/releases");
+    let archive = archives.join(concat!(env!("CARGO_PKG_VERSION"), ".tar.gz"));
+    if std::env::var_os("LIBRA_TEST_RENEW").is_some() && !archive.exists() {
+        let options = [
+            "--owner=0",
+            "--group=0",
+            "--numeric-owner",
+            "--sort=name",
+            "-czf",
+        ];
+        run(Command::new("tar")
+            .args(options)
+            .arg(archive)
+            .arg(".")
+            .current_dir(&folder))?;
+    }
+
+    let archives = fs::read_dir(archives)?.collect::<Result<Vec<_>, _>>()?;
     ensure!(!archives.is_empty());
-    for archive in archives {
+    for archive in archives.iter().map(fs::DirEntry::path) {
         let folder = tempfile::tempdir()?;
         run(Command::new("tar")
             .arg("-xf")
-            .arg(archive.path())
+            .arg(&archive)
             .current_dir(&folder))?;
         check(folder.path())
             .await
-            .with_context(|| format!("{}", archive.path().display()))?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn this_build_can_be_recorded_as_a_release() -> Result<()> {
-    let (folder, scratch) = (tempfile::tempdir()?, tempfile::NamedTempFile::new()?);
-    record(folder.path()).await?;
-    let options = [
-        "--owner=0",
-        "--group=0",
-        "--numeric-owner",
-        "--sort=name",
-        "-czf",
-    ];
-    run(Command::new("tar")
-        .args(options)
-        .arg(scratch.path())
-        .arg(".")
-        .current_dir(&folder))?;
-    check(folder.path()).await?;
-    let archive = archives().join(concat!(env!("CARGO_PKG_VERSION"), ".tar.gz"));
-    if std::env::var_os("LIBRA_TEST_RENEW").is_some() && !archive.exists() {
-        fs::write(archive, fs::read(scratch)?)?;
+            .context(archive.display().to_string())?;
     }
     Ok(())
 }

@@ -192,6 +192,7 @@ impl Site {
         for (key, value) in SETTINGS {
             builder = builder.set(key, value);
         }
+        let mut groups = json!({});
         for (group, max) in [(STEADY_GROUP, 1), (DISTURBED_GROUP, 2)] {
             let scratch = scratch_of(folder.path(), group);
             fs::create_dir(&scratch)?;
@@ -200,15 +201,9 @@ impl Site {
                 "spark.local.dir": scratch,
                 "spark.executor.extraJavaOptions": format!("-Djava.io.tmpdir={}", scratch.display()),
             });
-            let key = |name| format!("spark.server-groups.{group}.{name}");
-            builder = builder
-                .set(&key("sharing"), "per-user")
-                .set(&key("min"), 1)
-                .set(&key("max"), max)
-                .set(&key("idle-minutes"), 3)
-                .set(&key("config"), config);
+            groups[group] = json!({"sharing": "per-user", "min": 1, "max": max, "idle-minutes": 3, "config": config});
         }
-        let mut cluster = builder.prepare().await?;
+        let mut cluster = builder.set("spark.server-groups", groups).prepare().await?;
         for id in cluster.ids() {
             let node = cluster.node_mut(id)?;
             for (name, file) in certificates.of_node(id) {

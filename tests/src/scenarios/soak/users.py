@@ -181,7 +181,7 @@ class Compaction(User):
     pause_seconds = 180
 
     def step(self):
-        Rest(self.node["rest"], TOKENS["alice"]).sql("OPTIMIZE soak.marks", pool=STEADY)
+        Rest(self.node["rest"], TOKENS["admins"]).sql("OPTIMIZE soak.marks", pool=STEADY)
 
 
 class Dashboard(User):

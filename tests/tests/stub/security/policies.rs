@@ -23,7 +23,7 @@ pub(crate) async fn stub_with_rights() -> Result<Arc<StubProcess>> {
     Ok(stub)
 }
 
-pub(super) async fn submit(client: &Client, directive: &str) -> Result<Value> {
+pub(crate) async fn submit(client: &Client, directive: &str) -> Result<Value> {
     let body = json!({"code": sql(directive).code});
     client
         .json(&format!("POST sessions/default/statements {body}"))
@@ -46,7 +46,7 @@ async fn until_statement(
 }
 
 /// The rights that Spark has once it has run another statement of this client.
-pub(crate) async fn rights_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
+pub(super) async fn rights_of_next_statement(stub: &StubProcess, client: &Client) -> Result<Value> {
     let submitted = submit(client, "rows=1").await?;
     until_statement(client, &submitted, |it| it["state"] == "succeeded").await?;
     Ok(stub.pushed_state().await?["rights"].take())
