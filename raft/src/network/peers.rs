@@ -195,7 +195,7 @@ mod tests {
         let any_store = peers.envelope(2, String::new());
         assert_eq!(peers.misdirected(Some(&any_store)), None);
         let wrong = [
-            (None, "without"),
+            (None, "no envelope"),
             (Some(peers.envelope(3, "store-2".to_owned())), "node 3"),
             (Some(peers.envelope(2, "old".to_owned())), "store old"),
             (

@@ -84,7 +84,7 @@ def expect_fresh(what, writes, read):
 class User:
     """Works through one node, and goes to the next one after an error."""
 
-    pause_seconds = 25
+    pause_seconds = 45
 
     def __init__(self, name):
         self.name, self.successes = name, 0

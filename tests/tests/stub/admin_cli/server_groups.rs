@@ -173,7 +173,7 @@ async fn a_backup_of_another_session_mode_is_refused_by_exclusive_servers() -> R
         &new,
         &format!("restore {file} --yes"),
         2,
-        "with the mode ISOLATED",
+        "with the session mode ISOLATED",
     )
     .await
 }
