@@ -145,7 +145,8 @@ def a_task_is_preempted_at_most_three_times():
 
 
 def doctor_says_that_reserves_shrink():
-    assert "shrink" not in admin("doctor")
+    said = admin("doctor")
+    assert "shrink" not in said and "reserved slots are reduced" not in said, said
     set_pool("high-priority", reservedSlots=9, reservedCores=2)
     said = admin("doctor")
     assert "half of its 3 cores, so the reserved cores shrink from 3 to 1" in said and "5 of 9 for high-priority" in said, said

@@ -131,9 +131,9 @@ def all_of_an_owner_is_handed_over():
     fails(lambda: shell("libra admin users hand-over ann --to bne 2>&1"), "no user `bne`")
     command = "libra admin users hand-over ann --to ben 2>&1"
     # With Ben's rights, this view would show his table to Ann's readers.
-    print(fails(lambda: shell(command), f"VIEW {HOME}.above", f"{peek}. It does not work"))
+    print(fails(lambda: shell(command), f"VIEW {HOME}.above", f"{peek}. The view was not transferred: it does not work"))
     call("admin", "PATCH", "settings", {"rights": "report"})
-    fails(lambda: shell(command), f"{peek}. It does not work")
+    fails(lambda: shell(command), f"{peek}. The view was not transferred: it does not work")
     # Unless rights are on, a token for reading may read it, like everybody.
     equal(rest("reader")(f"SELECT * FROM {peek}"), [])
     call("admin", "PATCH", "settings", {"rights": "on"})

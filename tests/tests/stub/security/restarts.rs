@@ -180,7 +180,7 @@ async fn a_restart_keeps_logs_and_files_but_no_secret_lock_or_lost_right() -> Re
             "{query}"
         );
     }
-    ann.answers("GET batches/batch-1/log?attempt=3", 400, "has 2")
+    ann.answers("GET batches/batch-1/log?attempt=3", 400, "has had 2")
         .await?;
     eve.answers("GET batches/batch-1/log?attempt=1", 404, "")
         .await?;

@@ -25,7 +25,7 @@ class PromisesTest {
     ".type=hive .cache-enabled=false, , '', ''",
     ".type=hive, it is OtherStore, limited limited limited, OtherStore",
     ".cache-enabled=true, , off, sees the last write",
-    ".type=REST, , limited, paused",
+    ".type=REST, , limited, pauses past the lock timeout",
     ".catalog-impl=org.apache.iceberg.rest.RESTCatalog, , limited, REST catalog ice",
     ".type=hadoop .warehouse=s3a://lake, , off, renaming",
     ".catalog-impl=org.apache.iceberg.hadoop.HadoopCatalog, , off, renaming",

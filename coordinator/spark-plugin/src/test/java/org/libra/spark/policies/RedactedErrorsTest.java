@@ -33,7 +33,8 @@ class RedactedErrorsTest {
   void anErrorThatCouldTellKeepsOnlyItsClassAndState(String name, String state, String text)
       throws Exception {
     StatusRuntimeException shown = redact(name, state, text);
-    assertTrue(shown.getStatus().getDescription().startsWith("[" + name + "] Spark's message"));
+    String description = shown.getStatus().getDescription();
+    assertTrue(description.startsWith("[" + name + "] The error message is redacted"), description);
     assertEquals(
         Map.of("errorClass", name, "sqlState", state, "messageParameters", "{}"), fields(shown));
   }
