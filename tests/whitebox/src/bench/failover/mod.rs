@@ -112,7 +112,7 @@ pub async fn run(options: &Options) -> Result<Report> {
                     role: *role,
                     end: *end,
                     stub: &stub,
-                    token: None,
+                    login: None,
                 };
                 for (measure, time) in round.measure(cluster).await? {
                     report.row(measure, name, time.as_secs_f64() * 1e3, "ms");

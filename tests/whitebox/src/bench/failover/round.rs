@@ -29,8 +29,8 @@ pub(in crate::bench) struct Round<'a> {
     pub(in crate::bench) role: Role,
     pub(in crate::bench) end: End,
     pub(in crate::bench) stub: &'a StubProcess,
-    /// An administrator's token, if the cluster asks for one.
-    pub(in crate::bench) token: Option<&'a str>,
+    /// The user and the token of the cluster's clients, if it has logins.
+    pub(in crate::bench) login: Option<(&'a str, &'a str)>,
 }
 
 impl Round<'_> {
@@ -110,14 +110,15 @@ impl Round<'_> {
                 Role::Owner | Role::Both => victim,
                 Role::Leader => others[n % others.len()],
             };
+            let (user, token) = self.login.unzip();
             let request = MoveSessionRequest {
-                session_id: session.clone(),
+                session_id: user.map_or_else(|| session.clone(), |it| format!("{session}@{it}")),
                 to_node: owner,
                 epoch: 0,
             };
             let mut admin = cluster.admin(owner).await?;
             admin
-                .move_session(admin_request(request, self.token)?)
+                .move_session(admin_request(request, token)?)
                 .await?;
             sessions.insert(session, owner);
         }

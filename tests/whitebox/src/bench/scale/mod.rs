@@ -28,6 +28,8 @@ use super::failover::{End, RESULT, Role, Round};
 use super::process;
 use super::report::{Goal, Report};
 
+/// The administrator of a cluster with logins.
+const ADMIN: &str = "admins";
 const CLIENTS: usize = 64;
 /// 400 new sessions a minute.
 const NEW_SESSION_EVERY: Duration = Duration::from_millis(150);
@@ -76,7 +78,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         }
         let stub = stub().await?;
         let mut large = start(&stub, nodes).await?;
-        let tokens = fill(&mut large, &history, statements).await?;
+        let (admin, tokens) = fill(&mut large, &history, statements).await?;
         let users = Users {
             nodes: large.apis(),
             tokens,
@@ -99,7 +101,7 @@ pub async fn run(options: &Options) -> Result<Report> {
         // Before the crashes, because a new process forgets the peak.
         memory(&large, &mut report)?;
         if nodes > 1 {
-            failovers(&mut large, &stub, options.kills, &mut report).await?;
+            failovers(&mut large, &stub, &admin, options.kills, &mut report).await?;
         }
         if let Some(ended) = background.try_join_next() {
             ended??;
@@ -134,11 +136,11 @@ async fn start(stub: &StubProcess, nodes: u64) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Gives a new cluster its users and its history. Returns the tokens of the users.
-async fn fill(cluster: &mut Cluster, history: &Path, statements: u64) -> Result<Vec<String>> {
+/// Gives a new cluster its users and its history. Returns the token that its clients now have, and those of the users.
+async fn fill(cluster: &mut Cluster, history: &Path, statements: u64) -> Result<(String, Vec<String>)> {
     let (tokens, mut records) = past::registry();
     let (admin, record) = new_token(TokenRecord {
-        user: "admins".to_owned(),
+        user: ADMIN.to_owned(),
         ..TokenRecord::default()
     });
     records.push(Entity::Token(record));
@@ -163,7 +165,7 @@ async fn fill(cluster: &mut Cluster, history: &Path, statements: u64) -> Result<
     }
     cluster.start_all()?;
     cluster.wait_ready().await?;
-    Ok(tokens)
+    Ok((admin, tokens))
 }
 
 /// The owners of the sessions `open-0`, `open-1`, and so on.
@@ -251,6 +253,7 @@ fn memory(cluster: &Cluster, report: &mut Report) -> Result<()> {
 async fn failovers(
     cluster: &mut Cluster,
     stub: &StubProcess,
+    token: &str,
     kills: usize,
     report: &mut Report,
 ) -> Result<()> {
@@ -263,7 +266,7 @@ async fn failovers(
     {
         // The last victim has no sessions.
         let rebalance =
-            || admin_request(RebalanceSessionsRequest { limit: 1_000 }, Some(ADMIN_TOKEN));
+            || admin_request(RebalanceSessionsRequest { limit: 1_000 }, Some(token));
         while cluster
             .admin(1)
             .await?
@@ -279,7 +282,7 @@ async fn failovers(
             role,
             end: End::Crash,
             stub,
-            token: Some(ADMIN_TOKEN),
+            login: Some((ADMIN, token)),
         };
         for (measure, time) in round.measure(cluster).await? {
             report.row(measure, "failover", time.as_secs_f64() * 1e3, "ms");
