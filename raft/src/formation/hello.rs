@@ -161,7 +161,10 @@ mod tests {
                 |r| r.node_id = 2,
                 "id 2 is already used by the node at `a:2`",
             ),
-            (|r| r.address = "a:2".to_owned(), "`a:2`, which belongs to node 2"),
+            (
+                |r| r.address = "a:2".to_owned(),
+                "`a:2`, which belongs to node 2",
+            ),
         ];
         for (spoil, expected) in cases {
             let mut request = good.clone();

@@ -188,8 +188,18 @@ mod tests {
             (2, peer("b:2", "new"), true, Err("id 2")),
             (4, peer("a:4", "s4"), true, Ok(Verdict::Add)),
             (4, peer("a:4", "s4"), false, Err("not empty")),
-            (4, peer("a:1", "s4"), true, Err("`a:1`, which belongs to node 1")),
-            (2, peer("a:3", "s2"), false, Err("`a:3`, which belongs to node 3")),
+            (
+                4,
+                peer("a:1", "s4"),
+                true,
+                Err("`a:1`, which belongs to node 1"),
+            ),
+            (
+                2,
+                peer("a:3", "s2"),
+                false,
+                Err("`a:3`, which belongs to node 3"),
+            ),
             (2, peer("a:2", "new"), false, Err("id 2")),
             (0, peer("a:0", "s0"), true, Err("needs an id")),
             (4, peer("", "s4"), true, Err("needs an id")),
@@ -198,7 +208,12 @@ mod tests {
             (2, peer("a:2", ""), true, Ok(Verdict::Known)),
             (3, peer("b:3", ""), true, Ok(Verdict::Moved)),
             (2, peer("b:2", ""), true, Err("id 2")),
-            (4, peer("a:1", ""), true, Err("`a:1`, which belongs to node 1")),
+            (
+                4,
+                peer("a:1", ""),
+                true,
+                Err("`a:1`, which belongs to node 1"),
+            ),
         ];
         for (node_id, peer, is_empty, expected) in cases {
             let applicant = Applicant {

@@ -88,7 +88,12 @@ pub(super) const ROWS: &[Row] = &[
     (
         "one of two servers does not answer",
         |facts| add_group(facts, &[ServerState::Ready; 2]).servers[1].unreachable = true,
-        &[(Servers, Warning, None, "bi-2 of the server group bi is unreachable")],
+        &[(
+            Servers,
+            Warning,
+            None,
+            "bi-2 of the server group bi is unreachable",
+        )],
     ),
     (
         "a session pins a server that may stay",

@@ -117,9 +117,7 @@ impl Round<'_> {
                 epoch: 0,
             };
             let mut admin = cluster.admin(owner).await?;
-            admin
-                .move_session(admin_request(request, token)?)
-                .await?;
+            admin.move_session(admin_request(request, token)?).await?;
             sessions.insert(session, owner);
         }
         Ok(sessions)

@@ -137,7 +137,11 @@ async fn start(stub: &StubProcess, nodes: u64) -> Result<Cluster> {
 }
 
 /// Gives a new cluster its users and its history. Returns the token that its clients now have, and those of the users.
-async fn fill(cluster: &mut Cluster, history: &Path, statements: u64) -> Result<(String, Vec<String>)> {
+async fn fill(
+    cluster: &mut Cluster,
+    history: &Path,
+    statements: u64,
+) -> Result<(String, Vec<String>)> {
     let (tokens, mut records) = past::registry();
     let (admin, record) = new_token(TokenRecord {
         user: ADMIN.to_owned(),
@@ -265,8 +269,7 @@ async fn failovers(
         .enumerate()
     {
         // The last victim has no sessions.
-        let rebalance =
-            || admin_request(RebalanceSessionsRequest { limit: 1_000 }, Some(token));
+        let rebalance = || admin_request(RebalanceSessionsRequest { limit: 1_000 }, Some(token));
         while cluster
             .admin(1)
             .await?
