@@ -1,6 +1,6 @@
 //! This build can read what each release has written, and breaks nothing in its REST API.
 //!
-//! `tests/releases/VERSION.tar.gz` has what [`record`] has made with that release. `tests/run lint` compares its `.proto`
+//! `tests/releases/VERSION.tar.gz` contains the files that [`record`] wrote for that release. `tests/run lint` compares its `.proto`
 //! files. With `LIBRA_TEST_RENEW=1`, the test adds the archive of this version, unless it exists.
 
 use std::fs;

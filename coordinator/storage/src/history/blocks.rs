@@ -1,5 +1,5 @@
-//! A summary of each block of statement ids: its count, a checksum, the bounds of its times, and its sessions, pools and
-//! states. Searches, the removal of old statements and the comparison of two nodes read only the blocks that matter. So
+//! Summarizes each block of 4,096 statement ids. A summary has a count, a checksum, time bounds, and the sessions, pools
+//! and states. Searches, the removal of old statements and the comparison of two nodes read only the blocks that matter. So
 //! their cost does not grow with the history. PostgreSQL's block range index (BRIN) has the same idea.
 //!
 //! **Invariant:** the transaction that changes the statements of a block also calls [`summarize`].
@@ -46,8 +46,8 @@ pub(super) fn ids(number: u64) -> Range<u64> {
     number * IDS_PER_BLOCK..(number + 1) * IDS_PER_BLOCK
 }
 
-/// An entry of the text index that all statements of a span have, and hardly any other: three characters for private
-/// use. FTS5 ignores the bounds of a query while it looks for the next statement with several entries. This one stops it.
+/// Returns the trigram that marks all statements of a span in the text index. It consists of private-use characters.
+/// An FTS5 query with AND searches past its rowid bounds. If it also requires this trigram, it ends with the span.
 pub(super) fn span_mark(job: u64) -> String {
     let span = job / IDS_PER_BLOCK / BLOCKS_PER_SPAN;
     let letter = char::from_u32(0xF_0000 + (span % 0xFFFE) as u32);

@@ -60,7 +60,7 @@ impl History {
         .await
     }
 
-    /// See [`blocks::oldest_in_quota`].
+    /// Returns the id of the oldest statement that a quota of `max` keeps, or 0 if the history has fewer.
     pub(super) async fn oldest_in_quota(
         &self,
         is_hit: bool,

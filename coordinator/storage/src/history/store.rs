@@ -130,7 +130,7 @@ impl History {
         *self.inner.written.lock() = written;
     }
 
-    /// Returns how far back the history reaches, if it had its maximum number of statements at the last removal.
+    /// Returns the time range of a full history, as of the last cleanup. `None` if the history has room.
     pub fn full(&self) -> Option<FullHistory> {
         *self.inner.full.lock()
     }

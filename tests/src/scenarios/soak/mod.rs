@@ -149,7 +149,7 @@ impl Run {
         Ok(())
     }
 
-    /// Waits, and measures meanwhile.
+    /// Waits for `time`, and samples the resource usage meanwhile.
     async fn wait(&mut self, time: Duration) -> Result<()> {
         let began = Instant::now();
         while began.elapsed() < time {
@@ -270,7 +270,7 @@ impl Site {
         Ok(fs::rename(unfinished, self.folder.path().join("phase"))?)
     }
 
-    /// A problem of `libra admin doctor` is something that an operator would have to mend.
+    /// Runs `libra admin doctor`. Each problem fails the run, because an operator would have to fix it.
     async fn ask_doctor(&self, report: &mut Report) -> Result<()> {
         let endpoint = format!("127.0.0.1:{}", self.cluster.node(STEADY_NODE)?.grpc());
         let [token, ca] = [

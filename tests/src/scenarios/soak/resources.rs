@@ -25,7 +25,7 @@ const COLOURS: [&str; 6] = [
     "#0072b2", "#e69f00", "#009e73", "#cc79a7", "#d55e00", "#56b4e9",
 ];
 
-/// The minute of the run, and the [`FIGURES`].
+/// One measurement: the minutes since the start of the run, and a value for each of the [`FIGURES`].
 type Sample = (f64, [f64; 4]);
 
 /// The samples of each kind of process.
