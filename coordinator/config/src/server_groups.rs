@@ -125,7 +125,7 @@ pub fn set(
 fn allowed_keys() -> String {
     let keys: Vec<_> = ServerGroupSettings::text_fields().map(Field::key).collect();
     format!(
-        "these keys under a group's name: {}, addresses, config",
+        "these keys under a group's name: {}, addresses, config.KEY for each setting of Spark",
         keys.join(", ")
     )
 }

@@ -98,8 +98,8 @@ impl Registry {
     /// The statements of a pool on one server: those that wait or hold a slot, and those that have ended recently
     /// (among the last [`RECENT_ENDS`] of the registry). The ended statements show which user was served last.
     pub fn backlog(&self, place: &QueueId) -> Vec<QueueEntry> {
-        let sessions = self.index.sessions.values();
-        let active = sessions.flat_map(|jobs| jobs.active.iter().chain(&jobs.cleanups).copied());
+        let cleanups = self.records.cleanups.keys();
+        let active = self.index.active.iter().chain(cleanups).copied();
         let ended = self.index.ended.iter().rev().take(RECENT_ENDS);
         let ended = ended
             .map(|(_, job)| *job)

@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{
-    BatchRecord, CleanupRecord, RequestRecord, SessionRecord, SessionState, SessionStateRecord,
-    StatementRecord, StatementState,
+    BatchRecord, CleanupRecord, RequestRecord, SessionRecord, SessionStateRecord, StatementRecord,
+    StatementState,
 };
 use libra_proto::types::{BatchId, JobId};
 use prost::Message;
 
 use super::batch_index::BatchIndex;
+use super::default_sessions::{counts_as_client, is_of_thrift};
 use super::index_maps::{count, edit, edit_at, put, set};
 use super::records::{
     LogPosition, PastSubmission, Records, Submission, deadline_ms, has_ended, has_intent,
@@ -96,6 +97,14 @@ pub(super) struct PoolJobs {
     pub(super) running: u64,
 }
 
+/// Numbers of the sessions that accept statements, for their limits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct SessionCounts {
+    pub(super) all: u64,
+    pub(super) of_clients: u64,
+    pub(super) of_thrift: u64,
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Indexes {
     pub(super) sessions: BTreeMap<String, SessionJobs>,
@@ -115,9 +124,10 @@ pub(super) struct Indexes {
     /// Ended statements and batches by their `lineage_number`, if they have one.
     pub(super) lineage: BTreeSet<(u64, Submission)>,
     /// Sessions that are neither closed nor failed.
-    pub(super) live_sessions: BTreeSet<String>,
-    /// Number of sessions that are closing.
-    pub(super) closing_sessions: u64,
+    pub(super) unended_sessions: BTreeSet<String>,
+    /// Sessions that accept statements, by server.
+    pub(super) live_sessions: BTreeMap<String, BTreeSet<String>>,
+    pub(super) live_counts: SessionCounts,
     /// Sessions of clients that are identified only by their connection, by user. Includes ended sessions.
     pub(super) connected: BTreeMap<String, BTreeSet<String>>,
     /// Sessions by owner. Includes ended sessions only if they have clean-ups.
@@ -141,8 +151,9 @@ pub(super) struct Indexes {
     pub(super) requests: BTreeMap<Vec<u8>, LogPosition>,
     /// Size of all request records, in bytes.
     pub(super) request_bytes: u64,
-    pub(super) queued: u64,
-    pub(super) running: u64,
+    /// Queued and running statements.
+    pub(super) active: BTreeSet<JobId>,
+    pub(super) running: BTreeSet<JobId>,
     pub(super) queued_bytes: u64,
     /// Hits of shortcuts are retained apart, so that a flood of them displaces no other statement.
     pub(super) retained_hits: Retained,
@@ -223,7 +234,7 @@ impl Indexes {
                     put(&mut jobs.active, job, present)
                 });
                 self.with_pool(&statement.pool, |pool| count(&mut pool.queued, 1, present));
-                count(&mut self.queued, 1, present);
+                put(&mut self.active, job, present);
                 let bytes = text_bytes(statement);
                 count(&mut self.queued_bytes, bytes, present);
                 edit(&mut self.users, &statement.user, |user| {
@@ -239,7 +250,8 @@ impl Indexes {
                     put(&mut jobs.active, job, present);
                     put(&mut jobs.running, job, present);
                 });
-                count(&mut self.running, 1, present);
+                put(&mut self.active, job, present);
+                put(&mut self.running, job, present);
                 if statement.is_writer() {
                     put(&mut self.writers, job, present);
                 }
@@ -320,7 +332,7 @@ impl Indexes {
                 present,
             );
         } else {
-            put(&mut self.live_sessions, id.clone(), present);
+            put(&mut self.unended_sessions, id.clone(), present);
         }
         let client = session.client.as_ref();
         if client.is_some_and(|client| client.connection.is_some()) {
@@ -328,8 +340,18 @@ impl Indexes {
                 put(ids, id.clone(), present);
             });
         }
-        if session.state() == SessionState::Closing {
-            count(&mut self.closing_sessions, 1, present);
+        if session.state().is_live() {
+            edit(&mut self.live_sessions, &session.server, |ids| {
+                put(ids, id.clone(), present);
+            });
+            let counts = &mut self.live_counts;
+            count(&mut counts.all, 1, present);
+            count(
+                &mut counts.of_clients,
+                counts_as_client(session).into(),
+                present,
+            );
+            count(&mut counts.of_thrift, is_of_thrift(session).into(), present);
         }
         let has_cleanups = self
             .sessions

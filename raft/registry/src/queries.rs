@@ -10,7 +10,7 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
 
-use super::default_sessions::{counts_as_client, is_of_thrift};
+use super::default_sessions::counts_as_client;
 use super::indexes::SessionJobs;
 use super::records::{MAX_INLINE_BYTES, forwarded_key, holds_slot};
 use super::state::Registry;
@@ -118,13 +118,18 @@ impl Registry {
         self.settings_changed_at
     }
 
-    /// The live sessions on a server.
-    pub fn live_sessions_at<'a>(
-        &'a self,
-        server: &'a str,
-    ) -> impl Iterator<Item = &'a SessionRecord> {
-        let live = self.live_sessions();
-        live.filter(move |session| session.server == server)
+    /// The live sessions on a server, by id.
+    pub fn live_sessions_at(&self, server: &str) -> impl Iterator<Item = &SessionRecord> + use<'_> {
+        let ids = self.index.live_sessions.get(server).into_iter().flatten();
+        ids.filter_map(|id| Some(self.records.sessions.get(id)?.as_ref()))
+    }
+
+    /// Number of live sessions on a server. Each submission needs it, so it does not read the sessions.
+    pub fn session_count_at(&self, server: &str) -> usize {
+        self.index
+            .live_sessions
+            .get(server)
+            .map_or(0, BTreeSet::len)
     }
 
     /// The session with this id, in any state; `None` if the registry has no such session.
@@ -164,12 +169,11 @@ impl Registry {
     /// Number of sessions that accept statements. [`Registry::max_live_sessions`] limits this number. In ISOLATED mode
     /// it leaves out the sessions of Thrift clients, which have another limit.
     pub fn live_session_count(&self) -> usize {
-        let closing = self.index.closing_sessions as usize;
-        let live = self.index.live_sessions.len().saturating_sub(closing);
+        let counts = self.index.live_counts;
         if self.settings().is_some_and(|it| it.mode() == Mode::Shared) {
-            return live;
+            return counts.all as usize;
         }
-        live.saturating_sub(self.live_sessions().filter(|it| is_of_thrift(it)).count())
+        counts.all.saturating_sub(counts.of_thrift) as usize
     }
 
     /// Maximum of [`Registry::live_session_count`]. In SHARED mode, this is the limit for sessions of clients, plus
@@ -186,11 +190,7 @@ impl Registry {
 
     /// The sessions that accept statements, by id.
     pub fn live_sessions(&self) -> impl Iterator<Item = &SessionRecord> {
-        let sessions = self.index.live_sessions.iter();
-        let sessions = sessions.filter_map(|id| self.records.sessions.get(id));
-        sessions
-            .map(Arc::as_ref)
-            .filter(|session| session.state().is_live())
+        self.unended_sessions().filter(|it| it.state().is_live())
     }
 
     /// The sessions that the node owns, by id: starting, open and closing sessions, and ended ones with clean-ups.
@@ -234,16 +234,14 @@ impl Registry {
         self.statements_of(self.jobs_of(id).map(|jobs| &jobs.active))
     }
 
-    /// All queued and running statements, in no particular order.
+    /// All queued and running statements, in order of acceptance.
     pub(super) fn active_statements(&self) -> impl Iterator<Item = &Arc<StatementRecord>> {
-        let sessions = self.index.sessions.values();
-        sessions.flat_map(|jobs| self.statements_of(Some(&jobs.active)))
+        self.statements_of(Some(&self.index.active))
     }
 
-    /// All running statements, in no particular order.
+    /// All running statements, in order of acceptance.
     pub fn running_statements(&self) -> impl Iterator<Item = &Arc<StatementRecord>> {
-        let sessions = self.index.sessions.values();
-        sessions.flat_map(|jobs| self.statements_of(Some(&jobs.running)))
+        self.statements_of(Some(&self.index.running))
     }
 
     /// The session's running statements, in order of acceptance.
@@ -363,10 +361,7 @@ impl Registry {
         &'a self,
         boot_id: &'a str,
     ) -> impl Iterator<Item = &'a Arc<StatementRecord>> {
-        let sessions = self.index.sessions.values();
-        let active = sessions.flat_map(|jobs| jobs.active.iter());
-        let active = active.filter_map(|job| self.records.statements.get(job));
-        active.filter(move |statement| {
+        self.active_statements().filter(move |statement| {
             let forwarded = statement.forwarded.as_ref();
             forwarded.is_some_and(|it| {
                 it.boot_id == boot_id && it.left_at_ms == 0 && it.streaming_query.is_none()
@@ -374,11 +369,10 @@ impl Registry {
         })
     }
 
-    /// Number of client sessions on shared servers. `user` = only those of this user.
-    pub(super) fn client_sessions(&self, user: Option<&str>) -> u64 {
-        let clients = self.live_sessions().filter(|it| counts_as_client(it));
-        let wanted = clients.filter(|it| user.is_none_or(|user| it.user == user));
-        wanted.count() as u64
+    /// Number of the user's client sessions on shared servers.
+    pub(super) fn client_sessions_of(&self, user: &str) -> u64 {
+        let own = self.live_sessions().filter(|it| it.user == user);
+        own.filter(|it| counts_as_client(it)).count() as u64
     }
 
     /// The id of the statement that belongs to an operation in Spark. For the format of `operation_id`, see
@@ -388,9 +382,10 @@ impl Registry {
     }
 
     pub fn totals(&self) -> Totals {
+        let running = self.index.running.len();
         Totals {
-            queued: self.index.queued,
-            running: self.index.running,
+            queued: self.index.active.len().saturating_sub(running) as u64,
+            running: running as u64,
             queued_bytes: self.index.queued_bytes,
             inline_bytes: self.index.inline_bytes,
             ended: self.index.ended.len() as u64,

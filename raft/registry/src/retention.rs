@@ -39,8 +39,7 @@ impl Registry {
     /// Sessions that have reached their idle timeout, each with the time of its last activity. The shared session has
     /// no idle timeout.
     pub fn idle_sessions(&self, now_ms: u64) -> Vec<(SessionId, u64)> {
-        let live = self.index.live_sessions.iter();
-        live.filter_map(|id| self.records.sessions.get(id))
+        self.live_sessions()
             .filter(|session| self.is_idle(session, now_ms))
             .filter_map(|session| {
                 Some((session.session_id.parse().ok()?, session.last_activity_ms))
@@ -147,7 +146,7 @@ impl Registry {
     /// All queued and running statements, and the statements that ended at `ended_from` (end time and job id) or
     /// later. Newest first.
     pub fn newer_than(&self, ended_from: (u64, JobId)) -> Vec<&Arc<StatementRecord>> {
-        let active = self.index.sessions.values().flat_map(|jobs| &jobs.active);
+        let active = self.index.active.iter();
         let ended = self.index.ended.range(ended_from..);
         let mut jobs: Vec<JobId> = active.chain(ended.map(|(_, job)| job)).copied().collect();
         jobs.sort_unstable_by_key(|job| std::cmp::Reverse(*job));

@@ -124,7 +124,7 @@ impl Registry {
 
     /// The live sessions, and those that are closing.
     pub(super) fn unended_sessions(&self) -> impl Iterator<Item = &SessionRecord> {
-        let ids = self.index.live_sessions.iter();
+        let ids = self.index.unended_sessions.iter();
         ids.filter_map(|id| Some(self.records.sessions.get(id)?.as_ref()))
     }
 

@@ -13,6 +13,8 @@ const CLOCKS_WARN_MS: i64 = 500;
 const CLOCKS_STOP_MS: i64 = 5_000;
 /// Warn if at least this much of a limit is used, in percent.
 const LIMIT_WARN_PERCENT: u64 = 90;
+const REPLACE_NODE: &str = "restart the missing node; if it is lost, replace it: libra admin nodes remove ID; \
+    libra admin nodes add ID HOST:PORT; libra admin nodes promote ID";
 
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
     quorum(facts, findings);
@@ -66,14 +68,13 @@ fn quorum(facts: &Facts, findings: &mut Findings) {
                 "{working} of {all} voters work: one more failure stops the cluster; missing: node \
                  {missing}"
             ),
-            "restart the missing node; if it is lost, replace it: libra admin nodes remove ID; \
-             libra admin nodes add ID HOST:PORT; libra admin nodes promote ID",
+            REPLACE_NODE,
         );
     } else if working < all {
         add(
             Severity::Warning,
             format!("{working} of {all} voters work; missing: node {missing}"),
-            "restart the missing node; if it is lost, remove it and add another",
+            REPLACE_NODE,
         );
     }
     if all == 1 {

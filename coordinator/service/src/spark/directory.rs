@@ -467,7 +467,7 @@ fn load_of(registry: &Registry, server: &str, arriving: &[&str]) -> Load {
     Load {
         running: demand.taken,
         waiting: demand.pools.iter().map(|pool| pool.eligible).sum(),
-        sessions: registry.live_sessions_at(server).count() + arriving,
+        sessions: registry.session_count_at(server) + arriving,
     }
 }
 

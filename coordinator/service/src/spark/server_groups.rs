@@ -343,7 +343,7 @@ impl Reader<'_> {
             need,
             why,
             servers: servers.iter().map(|it| self.server(it)).collect(),
-            parked_sessions: registry.live_sessions_at(&parking_name(name)).count() as u64,
+            parked_sessions: registry.session_count_at(&parking_name(name)) as u64,
             lacks_shared_catalog: if is_fixed {
                 self.lack_shared_catalog(&servers)
             } else {
@@ -427,7 +427,7 @@ impl Reader<'_> {
             state: state.into(),
             since_ms: record.since_ms.max(record.changed_at_ms),
             reason: redact(reason).into_owned(),
-            sessions: registry.live_sessions_at(&server_name).count() as u64,
+            sessions: registry.session_count_at(&server_name) as u64,
             running: demand.taken,
             waiting: demand.pools.iter().map(|it| it.eligible).sum(),
             outdated: record.outdated_reason.clone(),

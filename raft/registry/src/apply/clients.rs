@@ -124,8 +124,7 @@ impl Step<'_> {
             let forwarded = statement.forwarded.as_ref();
             forwarded.is_some_and(|it| it.node_id == node_id && it.left_at_ms == 0)
         };
-        let sessions = self.registry.index.sessions.values();
-        let active = sessions.flat_map(|jobs| jobs.active.iter().copied());
+        let active = self.registry.index.active.iter().copied();
         let left = active.filter(|job| self.statement(*job).is_ok_and(is_connected));
         for job in left.collect::<Vec<_>>() {
             let forwarded = self.statement(job).ok().and_then(|it| it.forwarded.clone());

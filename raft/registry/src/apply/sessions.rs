@@ -162,10 +162,10 @@ impl Step<'_> {
             subject: &command.session_id,
             user,
             limit: settings.client_sessions.into(),
-            taken: self.registry.client_sessions(None),
+            taken: self.registry.index.live_counts.of_clients,
             amount: 1,
         };
-        self.check_limit(&need, || self.registry.client_sessions(Some(user)))
+        self.check_limit(&need, || self.registry.client_sessions_of(user))
     }
 
     /// The abandoned client session that can be closed to make room for a new session. If the user's share is reached,
@@ -187,8 +187,7 @@ impl Step<'_> {
 
     /// Whether a new client session will run on the server of another session.
     fn is_guest(&self, command: &CreateSession) -> bool {
-        let mut hosts = self.registry.live_sessions_at(&command.server);
-        command.client.is_some() && hosts.next().is_some()
+        command.client.is_some() && self.registry.session_count_at(&command.server) > 0
     }
 
     /// Returns the id of the node that will own a new session. If no nodes are registered, any owner in the command is
