@@ -1,5 +1,6 @@
 //! Finds statements and sessions that have timed out, and ended ones that can be removed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
@@ -138,9 +139,25 @@ impl Registry {
         self.index.ended.first().copied()
     }
 
-    /// End time of the oldest hit of a shortcut in the registry, if any.
-    pub fn first_ended_hit(&self) -> Option<u64> {
-        Some(self.index.retained_hits.jobs.first()?.0)
+    /// The ended statements that stay beyond their retention, because something still refers to them. A dashboard can keep
+    /// the source of its shortcut for months.
+    pub fn ended_in_use(&self) -> BTreeSet<JobId> {
+        let sources = self.index.dependents.keys().map(|job| JobId(*job));
+        sources
+            .chain(self.records.cleanups.keys().copied())
+            .collect()
+    }
+
+    /// End time of the oldest ended statement that is not [in use](Self::ended_in_use), if any. `is_hit` selects the hits
+    /// of shortcuts, or all other statements.
+    pub fn first_unused_end(&self, is_hit: bool) -> Option<u64> {
+        let retained = if is_hit {
+            &self.index.retained_hits
+        } else {
+            &self.index.retained_others
+        };
+        let unused = retained.jobs.iter().find(|(_, job)| !self.is_in_use(*job));
+        unused.map(|(ended_ms, _)| *ended_ms)
     }
 
     /// All queued and running statements, and the statements that ended at `ended_from` (end time and job id) or

@@ -63,18 +63,18 @@ pub async fn exchange(
         let since_ms = now_ms.saturating_sub(kept_ms);
         // After a restart, all ended statements and batches of the registry are written to the history again. They
         // would be counted twice if the history had already removed them.
-        let kept_from_ms = raft.view(|registry| {
-            let statement = registry.first_ended().map(|(ended_ms, _)| ended_ms);
+        let retention = raft.view(|registry| {
+            let statement = registry.first_unused_end(false);
             let ended_ms = statement.into_iter().chain(registry.first_ended_batch());
-            ended_ms.min().unwrap_or(now_ms)
+            Retention {
+                since_ms,
+                max: kept.statements,
+                kept_from_ms: ended_ms.min().unwrap_or(now_ms),
+                hits_kept_from_ms: registry.first_unused_end(true).unwrap_or(now_ms),
+                in_use: Arc::new(registry.ended_in_use()),
+                lineage_kept_after: lineage::kept_after(registry.lineage(), kept.statements),
+            }
         });
-        let retention = Retention {
-            since_ms,
-            max: kept.statements,
-            kept_from_ms,
-            hits_kept_from_ms: raft.view(|it| it.first_ended_hit()).unwrap_or(now_ms),
-            lineage_kept_after: raft.view(|it| lineage::kept_after(it.lineage(), kept.statements)),
-        };
         if let Err(error) = history.trim(retention).await {
             tracing::warn!(%error, "cannot remove old statements from the history");
         }

@@ -1,8 +1,11 @@
 //! Removes old statements from the history.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 use libra_proto::admin::FullHistory;
+use libra_proto::types::JobId;
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 
 use super::blocks::{self, IDS_PER_BLOCK};
@@ -11,7 +14,7 @@ use super::store::{History, HistoryError, record_of};
 use super::{batch_table, load, sums};
 
 /// Which statements the history keeps. All times are in milliseconds since the Unix epoch.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct Retention {
     /// Statements that ended earlier are removed.
     pub(super) since_ms: u64,
@@ -21,12 +24,14 @@ pub(super) struct Retention {
     pub(super) kept_from_ms: u64,
     /// The same for hits of shortcuts.
     pub(super) hits_kept_from_ms: u64,
+    /// These statements stay too, however old they are.
+    pub(super) in_use: Arc<BTreeSet<JobId>>,
     /// Statements with a higher lineage number stay although there are more than `max`.
     pub(super) lineage_kept_after: u64,
 }
 
 /// The statements of one kind that are due for removal.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Expired {
     retention: Retention,
     is_hit: bool,
@@ -42,19 +47,22 @@ impl History {
     pub(super) async fn trim(&self, retention: Retention) -> Result<(), HistoryError> {
         for is_hit in [false, true] {
             let expired = Expired {
-                retention,
+                retention: retention.clone(),
                 is_hit,
                 oldest_in_quota: self.oldest_in_quota(is_hit, retention.max).await?,
             };
-            for block in self.read(move |it| Ok(expired.blocks(it)?)).await? {
+            let sought = expired.clone();
+            for block in self.read(move |it| Ok(sought.blocks(it)?)).await? {
+                let expired = expired.clone();
                 self.change(move |it| expired.remove(it, block)).await?;
             }
         }
+        let (since_ms, kept_from_ms) = (retention.since_ms, retention.kept_from_ms);
         let full = self.read(move |it| Ok(retention.full(it)?)).await?;
         self.set_full(full);
         self.change(move |transaction| {
             load::trim(transaction)?;
-            batch_table::trim(transaction, retention.since_ms, retention.kept_from_ms)?;
+            batch_table::trim(transaction, since_ms, kept_from_ms)?;
             Ok(sums::trim(transaction)?)
         })
         .await
@@ -73,7 +81,7 @@ impl History {
 
 impl Retention {
     /// Returns how far back the history reaches, if it has `max` statements.
-    fn full(self, connection: &Connection) -> rusqlite::Result<Option<FullHistory>> {
+    fn full(&self, connection: &Connection) -> rusqlite::Result<Option<FullHistory>> {
         let oldest = blocks::oldest_in_quota(connection, false, self.max)?;
         let query = "SELECT submitted_ms FROM statements WHERE job = ?1 AND job > 0";
         let oldest_ms = connection.query_row(query, [oldest], |row| row.get(0));
@@ -86,7 +94,7 @@ impl Retention {
 }
 
 impl Expired {
-    fn kept_from_ms(self) -> u64 {
+    fn kept_from_ms(&self) -> u64 {
         if self.is_hit {
             self.retention.hits_kept_from_ms
         } else {
@@ -95,7 +103,7 @@ impl Expired {
     }
 
     /// The blocks that may have such statements.
-    fn blocks(self, connection: &Connection) -> rusqlite::Result<Vec<u64>> {
+    fn blocks(&self, connection: &Connection) -> rusqlite::Result<Vec<u64>> {
         let mut query = connection.prepare_cached(&format!(
             "SELECT number FROM blocks
              WHERE (number * {IDS_PER_BLOCK} < ?1 OR first_ended_ms < ?2) AND first_ended_ms < ?3 AND is_hit = ?4"
@@ -109,10 +117,15 @@ impl Expired {
         query.query_map(bounds, |row| row.get(0))?.collect()
     }
 
-    fn remove(self, transaction: &Transaction<'_>, block: u64) -> Result<(), HistoryError> {
-        let old = "SELECT job FROM statements WHERE job >= ?1 AND job < ?2 AND is_hit = ?3
-            AND (job < ?4 AND lineage <= ?5 OR ended_ms < ?6) AND ended_ms < ?7";
+    fn remove(&self, transaction: &Transaction<'_>, block: u64) -> Result<(), HistoryError> {
         let Range { start, end } = blocks::ids(block);
+        let in_use = self.retention.in_use.range(JobId(start)..JobId(end));
+        let in_use: Vec<_> = in_use.map(|job| job.0.to_string()).collect();
+        let old = format!(
+            "SELECT job FROM statements WHERE job >= ?1 AND job < ?2 AND is_hit = ?3
+             AND (job < ?4 AND lineage <= ?5 OR ended_ms < ?6) AND ended_ms < ?7 AND job NOT IN ({})",
+            in_use.join(",")
+        );
         let bounds = params![
             start,
             end,
@@ -122,7 +135,7 @@ impl Expired {
             self.retention.since_ms,
             self.kept_from_ms(),
         ];
-        if !transaction.prepare(old)?.exists(bounds)? {
+        if !transaction.prepare(&old)?.exists(bounds)? {
             return Ok(());
         }
         let index = IndexWriter::new(transaction);

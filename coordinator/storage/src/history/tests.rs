@@ -74,6 +74,7 @@ fn retention(since_ms: u64, max: u32) -> Retention {
         max,
         kept_from_ms: u64::MAX >> 1,
         hits_kept_from_ms: u64::MAX >> 1,
+        in_use: Arc::default(),
         lineage_kept_after: 0,
     }
 }
@@ -210,6 +211,17 @@ async fn what_is_written_twice_is_there_once_and_what_is_old_goes() {
     kept.history.trim(retention(0, 2)).await.unwrap();
     assert_eq!(kept.jobs(|f| f.text = "select".into()).await, [9, 8]);
     assert!(kept.history.find(JobId(7)).await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn a_statement_in_use_stays_and_newer_ones_are_removed() {
+    let kept = TestHistory::with((1..=9).map(|job| statement(job, "ann", "SELECT 1"))).await;
+    let retention = Retention {
+        in_use: Arc::new([JobId(2)].into()),
+        ..retention(4 * HOUR, 2)
+    };
+    kept.history.trim(retention).await.unwrap();
+    assert_eq!(kept.jobs(|_| {}).await, [9, 8, 2]);
 }
 
 #[tokio::test]

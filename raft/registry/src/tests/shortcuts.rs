@@ -415,6 +415,15 @@ fn attack_30_hits_displace_only_hits() {
 }
 
 #[test]
+fn the_source_of_a_shortcut_does_not_hold_up_the_cleanup_of_the_history() {
+    let bench = bench();
+    assert_eq!(bench.registry.ended_in_use(), [JobId(1)].into());
+    assert_eq!(bench.registry.first_unused_end(false), None);
+    let hit_ms = bench.statement(2).completed_at_ms;
+    assert_eq!(bench.registry.first_unused_end(true), Some(hit_ms));
+}
+
+#[test]
 fn a_parked_session_connects_and_hits_without_asking_for_a_server() {
     let mut bench = server_groups::bench();
     bench.change_settings(|it| (it.reuse_results, it.sole_writer) = (true, true));

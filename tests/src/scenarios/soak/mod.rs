@@ -199,6 +199,9 @@ impl Site {
             let config = json!({
                 "spark.cores.max": "3", "spark.executor.cores": "3", "spark.executor.instances": "1",
                 "spark.local.dir": scratch,
+                // Spark's and Delta's retention is short too: for shuffle files, and for the entries of removed data files.
+                "spark.cleaner.periodicGC.interval": "5min",
+                "spark.databricks.delta.properties.defaults.deletedFileRetentionDuration": "interval 10 minutes",
                 "spark.executor.extraJavaOptions": format!("-Djava.io.tmpdir={}", scratch.display()),
             });
             groups[group] = json!({"sharing": "per-user", "min": 1, "max": max, "idle-minutes": 3, "config": config});

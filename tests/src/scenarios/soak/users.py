@@ -176,12 +176,13 @@ class Pipeline(User):
 
 
 class Compaction(User):
-    """Without it, each read of the marks would take longer than the one before."""
+    """Without it, each read of these tables would take longer than the one before."""
 
     pause_seconds = 180
 
     def step(self):
-        Rest(self.node["rest"], TOKENS["admins"]).sql("OPTIMIZE soak.marks", pool=STEADY)
+        for table in "marks", "ticks":
+            Rest(self.node["rest"], TOKENS["admins"]).sql(f"OPTIMIZE soak.{table}", pool=STEADY)
 
 
 class Dashboard(User):

@@ -7,7 +7,7 @@ mod pages;
 mod past;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -216,7 +216,14 @@ impl Users {
     }
 }
 
-/// Measures both clusters in turns.
+/// The processor time that the coordinators have used, in seconds.
+fn cpu_seconds(cluster: &Cluster) -> Result<f64> {
+    let of_node = |id| process::cpu_seconds(cluster.node(id)?.coordinator()?);
+    cluster.ids().into_iter().map(of_node).sum()
+}
+
+/// Measures both clusters in turns. Slow clients or a slow stub would hide a difference in the throughput, but not in the
+/// processor time of the coordinators.
 async fn throughput(
     large: &Cluster,
     empty: &Cluster,
@@ -224,13 +231,17 @@ async fn throughput(
     report: &mut Report,
 ) -> Result<()> {
     let measure = format!("{} nodes, throughput", large.ids().len());
+    let cost = format!("{} nodes, processor time", large.ids().len());
     let mut sides = [("large", large), ("empty", empty)];
     for turn in 0..=5 {
         for (side, cluster) in sides {
+            let (began, used) = (Instant::now(), cpu_seconds(cluster)?);
             let rate = per_second(&cluster.apis(), CLIENTS, span).await?;
+            let cores = (cpu_seconds(cluster)? - used) / began.elapsed().as_secs_f64();
             // The first turn is a warm-up.
             if turn > 0 {
                 report.row(&measure, side, rate, "statements/s");
+                report.row(&cost, side, cores / rate * 1e3, "ms/statement");
             }
         }
         sides.reverse();
@@ -242,6 +253,8 @@ async fn throughput(
         "",
         MIN_THROUGHPUT_RATIO,
     );
+    let ratio = median(&report.ratios(&cost, "large", "empty"));
+    report.figure(format!("{cost}, large / empty"), ratio, "");
     Ok(())
 }
 
