@@ -11,7 +11,7 @@ use libra_proto::registry::{
 };
 use libra_service::clock::now_ms;
 use libra_service::new_token;
-use libra_storage::history::History;
+use libra_storage::history::{History, Search};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -41,13 +41,20 @@ pub(super) fn registry() -> (Vec<String>, Vec<Entity>) {
     (tokens, records)
 }
 
-/// Writes a history's file directly, because a restore would write each statement twice.
+/// Writes a history's file directly, because a restore would write each statement twice. Continues the file of an
+/// interrupted run.
 pub(super) async fn write_history(file: &Path, statements: u64) -> Result<()> {
     let unfinished = file.with_extension("unfinished");
     let history = History::open(unfinished.clone()).await?;
-    let (end_ms, mut random) = (now_ms() - 60_000, StdRng::seed_from_u64(1));
+    let newest = Search {
+        limit: 1,
+        ..Search::default()
+    };
+    let written = history.search(newest).await?.records;
+    let first = written.first().map_or(1, |it| it.job + 1);
+    let (end_ms, mut random) = (now_ms() - 60_000, StdRng::seed_from_u64(first));
     let at_ms = |job| end_ms - PERIOD_MS * (statements - job) / statements;
-    let all = (1..=statements).map(|job| Arc::new(statement(job, at_ms(job), &mut random)));
+    let all = (first..=statements).map(|job| Arc::new(statement(job, at_ms(job), &mut random)));
     let mut all = all.peekable();
     while all.peek().is_some() {
         history.write(all.by_ref().take(50_000).collect()).await?;
