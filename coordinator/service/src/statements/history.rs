@@ -51,8 +51,8 @@ impl StatementService {
         Ok(recent.merge(self.past_page(older), limit))
     }
 
-    /// Returns the statements that match the filter and ran longest: at most `limit`, the longest first. `after`
-    /// continues a partial page.
+    /// Returns the statements that match the filter and ran longest: at most `limit`, the longest first. Stops at a time
+    /// limit; `after` continues from there.
     ///
     /// # Errors
     /// When there is no such session, no leader, or the history cannot be read.
@@ -73,7 +73,8 @@ impl StatementService {
                 self.statement_snapshots(registry, &Vec::from_iter(recent)),
             )
         });
-        let search = search_of(caller, filter, after, Some(boundary), limit, now_ms);
+        let mut search = search_of(caller, filter, after, Some(boundary), limit, now_ms);
+        search.time_limit = Some(TIME_LIMIT);
         let mut page = self.past_page(self.core.registry.history.longest(search).await?);
         let found = &mut page.statements;
         found.extend(recent.into_iter().filter(|it| Some(it.job()) >= page.next));

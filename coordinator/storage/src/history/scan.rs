@@ -209,9 +209,10 @@ impl Search {
         } else {
             ("statements s", "s.job")
         };
+        // With the id of the first table, SQLite checks the labels before it reads the statement.
         for label in labels {
             condition.add(
-                "(SELECT TRUE FROM labels WHERE labels.job = s.job AND labels.label =",
+                &format!("(SELECT TRUE FROM labels WHERE labels.job = {job} AND labels.label ="),
                 label,
             );
             condition.sql.push(')');

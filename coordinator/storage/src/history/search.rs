@@ -5,8 +5,10 @@ use std::collections::{BTreeSet, HashMap};
 
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::JobId;
-use rusqlite::Connection;
+use rusqlite::{Connection, OptionalExtension as _};
 
+use super::blocks::IDS_PER_BLOCK;
+use super::filter::StatementFilter;
 use super::index::{self, TableUser};
 use super::load::{LoadReport, Loads};
 use super::scan::{Search, Wanted};
@@ -159,7 +161,26 @@ impl Search {
         Ok(page)
     }
 
-    fn longest(&self, connection: &Connection) -> Result<SearchPage, HistoryError> {
+    /// A run time in ms that at least `limit` matching statements reach. Each summary of a block names the time of one
+    /// statement, so the summaries prove this without a filter. With a filter, the result is 0.
+    fn known_run_time_ms(&self, connection: &Connection) -> rusqlite::Result<u64> {
+        if self.filter != StatementFilter::default() || self.owner.is_some() {
+            return Ok(0);
+        }
+        let blocks_before = self.before.map(|it| it.0 / IDS_PER_BLOCK);
+        let ended_before_ms = self.ended_before.map(|(ended_ms, _)| ended_ms);
+        let found = connection.query_row(
+            "SELECT longest_ms FROM blocks WHERE ifnull(number < ?1, TRUE) AND ifnull(last_ended_ms < ?2, TRUE)
+             ORDER BY longest_ms DESC LIMIT 1 OFFSET ?3",
+            (blocks_before, ended_before_ms, self.limit.saturating_sub(1) as u64),
+            |row| row.get(0),
+        );
+        Ok(found.optional()?.unwrap_or_default())
+    }
+
+    fn longest(mut self, connection: &Connection) -> Result<SearchPage, HistoryError> {
+        let shorter_ms = self.known_run_time_ms(connection)?.saturating_sub(1);
+        self.filter.longer_than_ms = self.filter.longer_than_ms.max(shorter_ms);
         // Run times and ids. The records are read again at the end, because their texts can be long.
         let mut longest = BTreeSet::<(u64, u64)>::new();
         let to_beat = |longest: &BTreeSet<(u64, u64)>| {

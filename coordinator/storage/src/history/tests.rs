@@ -773,6 +773,28 @@ async fn searches_that_skip_blocks_or_stop_early_find_what_a_full_scan_finds() {
 }
 
 #[tokio::test]
+async fn the_longest_statements_are_found_within_the_bounds_of_a_search() {
+    // The run time grows with the id, so the statements outside the bounds are the longest.
+    let all = (1..=12).map(|n| statement(n * 2_048, "ann", "SELECT 1"));
+    let kept = TestHistory::with(all).await;
+    let end = JobId(9 * 2_048);
+    let end_ms = statement(end.0, "ann", "").completed_at_ms;
+    for (before, ended_before) in [(Some(end), None), (None, Some((end_ms, end)))] {
+        for limit in 1..=8 {
+            let search = Search {
+                before,
+                ended_before,
+                limit,
+                ..Search::default()
+            };
+            let expected = (1..=8).rev().take(limit).map(|n| n * 2_048);
+            let found = kept.history.longest(search).await.unwrap();
+            assert_eq!(jobs(&found), Vec::from_iter(expected));
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_text_is_found_on_both_sides_of_the_border_of_a_span() {
     let border = 64 * 4_096;
     let all = [

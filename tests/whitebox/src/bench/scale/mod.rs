@@ -7,6 +7,7 @@ mod pages;
 mod past;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -21,7 +22,9 @@ use libra_tests::scene::{TIME_LIMIT, nothing_ran_twice, stub};
 use libra_tests::stub::process::StubProcess;
 use reqwest::Method;
 use serde_json::json;
+use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
 
 use super::clients::{per_second, seconds};
 use super::failover::{End, RESULT, Role, Round};
@@ -86,11 +89,13 @@ pub async fn run(options: &Options) -> Result<Report> {
         let opening = stream::iter(0..options.sessions).map(|it| users.open(it));
         opening.buffer_unordered(16).try_collect::<()>().await?;
         let mut background = JoinSet::new();
-        background.spawn(users.replace_sessions(options.sessions));
+        let pause = Arc::default();
+        background.spawn(users.replace_sessions(options.sessions, Arc::clone(&pause)));
 
         throughput(
             &large,
             &start(&stub, nodes).await?,
+            &pause,
             options.span,
             &mut report,
         )
@@ -204,11 +209,13 @@ impl Users {
         .await
     }
 
-    /// Opens new sessions, and closes the oldest ones but the first. Ends only with an error.
-    async fn replace_sessions(self, open: usize) -> Result<()> {
+    /// Opens new sessions, and closes the oldest ones but the first. Waits while `pause` is locked. Ends only with an error.
+    async fn replace_sessions(self, open: usize, pause: Arc<Mutex<()>>) -> Result<()> {
         let mut ticks = tokio::time::interval(NEW_SESSION_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for oldest in 1.. {
             ticks.tick().await;
+            drop(pause.lock().await);
             self.open(oldest + open - 1).await?;
             self.send(oldest, Method::DELETE, "").await?;
         }
@@ -227,6 +234,7 @@ fn cpu_seconds(cluster: &Cluster) -> Result<f64> {
 async fn throughput(
     large: &Cluster,
     empty: &Cluster,
+    pause: &Mutex<()>,
     span: Duration,
     report: &mut Report,
 ) -> Result<()> {
@@ -235,6 +243,12 @@ async fn throughput(
     let mut sides = [("large", large), ("empty", empty)];
     for turn in 0..=5 {
         for (side, cluster) in sides {
+            // The new sessions of the large cluster must not slow the empty one down.
+            let _paused = if side == "empty" {
+                Some(pause.lock().await)
+            } else {
+                None
+            };
             let (began, used) = (Instant::now(), cpu_seconds(cluster)?);
             let rate = per_second(&cluster.apis(), CLIENTS, span).await?;
             let cores = (cpu_seconds(cluster)? - used) / began.elapsed().as_secs_f64();
