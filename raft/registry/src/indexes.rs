@@ -13,13 +13,13 @@ use libra_proto::types::{BatchId, JobId};
 use prost::Message;
 
 use super::batch_index::BatchIndex;
-use super::default_sessions::{counts_as_client, is_of_thrift};
 use super::index_maps::{count, edit, edit_at, put, set};
 use super::records::{
     LogPosition, PastSubmission, Records, Submission, deadline_ms, has_ended, has_intent,
     holds_slot, is_streaming, lets_start, operation_key, position_of, split_session_key,
     text_bytes,
 };
+use super::session_kinds::{counts_as_client, is_of_thrift};
 
 /// The statement, batch or session that was created with an Idempotency-Key.
 #[derive(Debug, Clone, PartialEq, Eq)]

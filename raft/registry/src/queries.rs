@@ -10,9 +10,9 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{JobId, NodeId, SessionId};
 
-use super::default_sessions::counts_as_client;
 use super::indexes::SessionJobs;
 use super::records::{MAX_INLINE_BYTES, forwarded_key, holds_slot};
+use super::session_kinds::counts_as_client;
 use super::state::Registry;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use libra_proto::registry::{Mode, SessionRecord, StatementRecord};
 use libra_proto::types::{JobId, SessionId};
 
-use super::default_sessions::{counts_as_client, is_of_thrift, is_shared_default};
 use super::indexes::Retained;
 use super::records::text_bytes;
+use super::session_kinds::{counts_as_client, is_of_thrift, is_shared_default};
 use super::state::Registry;
 
 /// Maximum size of the texts of all ended statements, in bytes. Beyond this, the oldest statements are removed early.

@@ -7,8 +7,8 @@ use libra_proto::registry::{
 };
 use libra_proto::types::sorted_names;
 
-use super::default_sessions::is_shared_default;
 use super::records::Records;
+use super::session_kinds::is_shared_default;
 use super::state::Registry;
 
 impl Registry {

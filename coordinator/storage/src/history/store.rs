@@ -146,8 +146,10 @@ impl History {
     /// When the history's file cannot be written. Then no statement is added.
     pub async fn write(
         &self,
-        statements: Vec<Arc<StatementRecord>>,
+        mut statements: Vec<Arc<StatementRecord>>,
     ) -> Result<usize, HistoryError> {
+        // FTS5 writes and merges a segment whenever an id is lower than the one before.
+        statements.sort_by_key(|it| it.job);
         self.change(move |transaction| {
             let mut n_added = 0;
             let mut additions = Additions::default();

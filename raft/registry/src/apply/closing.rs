@@ -10,10 +10,10 @@ use libra_proto::types::{ErrorClass, JobId};
 use super::ends::End;
 use super::sessions::refuse_ended;
 use super::{Outcome, Step, done};
-use crate::default_sessions::counts_as_client;
 use crate::error::reject;
 use crate::lost_state;
 use crate::records::has_ended;
+use crate::session_kinds::counts_as_client;
 
 impl Step<'_> {
     pub(super) fn close_session(&mut self, command: &CloseSession) -> Outcome {

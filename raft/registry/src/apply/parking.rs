@@ -12,10 +12,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::session_state::reset_of;
 use super::sessions::refuse_ended;
 use super::{Outcome, Step, done};
-use crate::default_sessions::default_session_name;
 use crate::error::reject;
 use crate::lost_state;
 use crate::records::SHARED_SESSION;
+use crate::session_kinds::default_session_name;
 
 /// Beyond this, a session forgets the earliest entries of `used_pools`.
 const MAX_USED_POOLS: usize = 10_000;

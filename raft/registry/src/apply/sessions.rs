@@ -10,11 +10,11 @@ use libra_proto::types::{ErrorClass, JobId, SessionId, group_name};
 use super::ends::End;
 use super::limits::Need;
 use super::{Outcome, Step, done, malformed, stale};
-use crate::default_sessions::{default_session_name, is_of_thrift, is_user_default};
 use crate::error::reject;
 use crate::indexes::Target;
 use crate::lost_state;
 use crate::records::{MAX_RESETS, SHARED_SESSION, has_ended, split_session_key};
+use crate::session_kinds::{default_session_name, is_of_thrift, is_user_default};
 
 impl Step<'_> {
     pub(super) fn create_session(&mut self, command: &CreateSession) -> Outcome {
