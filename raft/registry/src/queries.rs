@@ -124,7 +124,7 @@ impl Registry {
         ids.filter_map(|id| Some(self.records.sessions.get(id)?.as_ref()))
     }
 
-    /// Number of live sessions on a server. Each submission needs it, so it does not read the sessions.
+    /// Counts the live sessions on a server without reading them.
     pub fn session_count_at(&self, server: &str) -> usize {
         self.index
             .live_sessions

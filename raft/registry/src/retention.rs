@@ -139,8 +139,8 @@ impl Registry {
         self.index.ended.first().copied()
     }
 
-    /// The ended statements that stay beyond their retention, because something still refers to them. A dashboard can keep
-    /// the source of its shortcut for months.
+    /// Returns the statements that outlast their retention once they have ended: those with a clean-up, and those whose
+    /// result another statement uses. A dashboard can use one cached result for months.
     pub fn ended_in_use(&self) -> BTreeSet<JobId> {
         let sources = self.index.dependents.keys().map(|job| JobId(*job));
         sources
@@ -148,8 +148,8 @@ impl Registry {
             .collect()
     }
 
-    /// End time of the oldest ended statement that is not [in use](Self::ended_in_use), if any. `is_hit` selects the hits
-    /// of shortcuts, or all other statements.
+    /// Returns the earliest end time among the statements that are not [in use](Self::ended_in_use), in ms since the Unix
+    /// epoch. `is_hit` selects the hits of shortcuts, or all other statements.
     pub fn first_unused_end(&self, is_hit: bool) -> Option<u64> {
         let retained = if is_hit {
             &self.index.retained_hits

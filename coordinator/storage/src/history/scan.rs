@@ -209,7 +209,7 @@ impl Search {
         } else {
             ("statements s", "s.job")
         };
-        // With the id of the first table, SQLite checks the labels before it reads the statement.
+        // The subquery refers only to the outer table of the join, so SQLite can check labels before it reads a statement.
         for label in labels {
             condition.add(
                 &format!("(SELECT TRUE FROM labels WHERE labels.job = {job} AND labels.label ="),

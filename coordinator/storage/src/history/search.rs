@@ -161,8 +161,8 @@ impl Search {
         Ok(page)
     }
 
-    /// A run time in ms that at least `limit` matching statements reach. Each summary of a block names the time of one
-    /// statement, so the summaries prove this without a filter. With a filter, the result is 0.
+    /// Returns a lower bound for the run times of the `limit` longest statements, in ms. It comes from the longest run time
+    /// of each block. With a filter it is 0, because a block's longest statement may not match.
     fn known_run_time_ms(&self, connection: &Connection) -> rusqlite::Result<u64> {
         if self.filter != StatementFilter::default() || self.owner.is_some() {
             return Ok(0);

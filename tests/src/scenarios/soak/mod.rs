@@ -199,7 +199,7 @@ impl Site {
             let config = json!({
                 "spark.cores.max": "3", "spark.executor.cores": "3", "spark.executor.instances": "1",
                 "spark.local.dir": scratch,
-                // Spark's and Delta's retention is short too: for shuffle files, and for the entries of removed data files.
+                // Spark deletes shuffle files and Delta drops tombstones early, so that neither looks like a leak.
                 "spark.cleaner.periodicGC.interval": "5min",
                 "spark.databricks.delta.properties.defaults.deletedFileRetentionDuration": "interval 10 minutes",
                 "spark.executor.extraJavaOptions": format!("-Djava.io.tmpdir={}", scratch.display()),

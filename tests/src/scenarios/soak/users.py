@@ -176,7 +176,7 @@ class Pipeline(User):
 
 
 class Compaction(User):
-    """Without it, each read of these tables would take longer than the one before."""
+    """Compacts the tables that grow. Otherwise each read would take longer than the one before."""
 
     pause_seconds = 180
 
