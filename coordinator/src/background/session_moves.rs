@@ -252,10 +252,9 @@ impl Servers {
         self.moves.retain(|_, it| !it.task.is_finished());
         let (node, now_ms) = (self.registry.node_id(), self.service.now_ms());
         let leaving: BTreeSet<String> = self.registry.view(|registry| {
-            let owned = registry.sessions_owned_by(node);
-            let leaving =
-                owned.filter(|it| it.pending_move(now_ms).is_some() || is_drained(registry, it));
-            leaving.map(|it| it.session_id.clone()).collect()
+            let leaving = registry.leaving_sessions(now_ms);
+            let owned = leaving.filter(|it| it.owner_node == node.0);
+            owned.map(|it| it.session_id.clone()).collect()
         });
         self.tried_at.retain(|id, _| leaving.contains(id));
         let mut leaving = Vec::from_iter(leaving);

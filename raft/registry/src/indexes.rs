@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::{
     BatchRecord, CleanupRecord, RequestRecord, SessionRecord, SessionStateRecord, StatementRecord,
-    StatementState,
+    StatementState, TokenRecord,
 };
 use libra_proto::types::{BatchId, JobId};
 use prost::Message;
@@ -128,6 +128,8 @@ pub(super) struct Indexes {
     /// Sessions that accept statements, by server.
     pub(super) live_sessions: BTreeMap<String, BTreeSet<String>>,
     pub(super) live_counts: SessionCounts,
+    /// Live sessions whose `move_target` is another server.
+    pub(super) moving_sessions: BTreeSet<String>,
     /// Sessions of clients that are identified only by their connection, by user. Includes ended sessions.
     pub(super) connected: BTreeMap<String, BTreeSet<String>>,
     /// Sessions by owner. Includes ended sessions only if they have clean-ups.
@@ -162,6 +164,8 @@ pub(super) struct Indexes {
     pub(super) shortcuts: BTreeMap<Vec<u8>, BTreeSet<JobId>>,
     /// The running statements that are writers.
     pub(super) writers: BTreeSet<JobId>,
+    /// The ids of each user's tokens with the role `admin`, also of expired and revoked ones.
+    pub(super) admin_tokens: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Indexes {
@@ -197,7 +201,18 @@ impl Indexes {
         for (ended, key) in &records.past_keys {
             index.past_keys.insert(key.key_hash, *ended);
         }
+        for token in records.tokens.values() {
+            index.add_token(token);
+        }
         index
+    }
+
+    /// Adds a new token. Nothing removes one, because the registry keeps the tokens of administrators for ever.
+    pub(super) fn add_token(&mut self, token: &TokenRecord) {
+        if token.is_admin() {
+            let ids = self.admin_tokens.entry(token.user.clone()).or_default();
+            ids.insert(token.id.clone());
+        }
     }
 
     /// If `present` is true, adds the statement to the indexes that do not depend on its state, else removes it from
@@ -344,6 +359,9 @@ impl Indexes {
             edit(&mut self.live_sessions, &session.server, |ids| {
                 put(ids, id.clone(), present);
             });
+            if !session.move_target.is_empty() && session.move_target != session.server {
+                put(&mut self.moving_sessions, id.clone(), present);
+            }
             let counts = &mut self.live_counts;
             count(&mut counts.all, 1, present);
             count(

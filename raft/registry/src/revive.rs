@@ -144,6 +144,10 @@ fn users(
             user.disabled_by.clone_from(&new.disabled_by);
         }
     }
+    // The role follows from the tokens, and the backup's bootstrap token may be replaced.
+    for user in users.values_mut() {
+        user.is_admin = false;
+    }
     users
 }
 

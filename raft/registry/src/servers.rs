@@ -115,6 +115,17 @@ impl Registry {
         server.draining || server.is_fixed() && self.is_elastic(server.group())
     }
 
+    /// The live sessions that should leave their server: it is being emptied, or they have a pending move. A session
+    /// with both reasons comes twice.
+    pub fn leaving_sessions(&self, now_ms: u64) -> impl Iterator<Item = &SessionRecord> {
+        let emptied = self.servers().filter(|it| self.is_being_emptied(it));
+        let moving = self.index.moving_sessions.iter();
+        moving
+            .filter_map(|id| Some(self.records.sessions.get(id)?.as_ref()))
+            .filter(move |it| it.pending_move(now_ms).is_some())
+            .chain(emptied.flat_map(|it| self.live_sessions_at(&it.id)))
+    }
+
     /// Whether a session, a statement, an unread result or a lock still needs the server. Kept slots do not.
     pub fn is_server_in_use(&self, id: &str) -> bool {
         self.unended_sessions().any(|it| it.server == id)

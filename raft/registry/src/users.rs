@@ -1,7 +1,5 @@
 //! Users, their groups and their work.
 
-use std::collections::BTreeSet;
-
 use libra_proto::registry::{
     BatchRecord, Mode, SessionRecord, StatementRecord, TokenRecord, UserRecord,
 };
@@ -64,28 +62,24 @@ impl Registry {
             .map(AsRef::as_ref)
             .filter(move |it| it.user == user || it.proxy == user)
     }
-}
 
-impl Records {
     /// Sets `is_admin` for the users who have a valid token with that role. Returns whether that has changed anything.
     pub(super) fn mark_admins(&mut self, now: u64) -> bool {
+        let Records { tokens, users, .. } = &mut self.records;
         // The first tokens of a cluster are meant to be replaced. Views that were made with them must go on working.
-        let counts =
-            |it: &&TokenRecord| it.is_admin() && (!it.has_ended(now) || it.created_by == "libra");
-        let admins: BTreeSet<_> = self
-            .tokens
-            .values()
-            .filter(counts)
-            .map(|it| &it.user)
-            .collect();
+        let counts = |it: &TokenRecord| !it.has_ended(now) || it.created_by == "libra";
         let mut has_changed = false;
-        for (name, user) in &mut self.users {
-            let is_admin = admins.contains(name);
-            has_changed |= std::mem::replace(&mut user.is_admin, is_admin) != is_admin;
+        for (name, ids) in &self.index.admin_tokens {
+            let is_admin = ids.iter().filter_map(|id| tokens.get(id)).any(counts);
+            if let Some(user) = users.get_mut(name) {
+                has_changed |= std::mem::replace(&mut user.is_admin, is_admin) != is_admin;
+            }
         }
         has_changed
     }
+}
 
+impl Records {
     /// The record of a user. Creates it if there is none.
     pub(super) fn user_entry(&mut self, name: &str) -> &mut UserRecord {
         let new = || UserRecord {

@@ -10,6 +10,8 @@ use crate::type_config::{Entry, LogId, log_id};
 
 /// Maximum size of the log entries that stay in memory, in bytes.
 const MAX_CACHED_BYTES: u64 = 4 << 20;
+/// Maximum number of these entries. A small entry takes many times its encoded size in memory.
+const MAX_CACHED_ENTRIES: usize = 1_024;
 
 /// Term, size and number of chunks of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,7 +103,7 @@ impl LogIndex {
     pub(crate) fn keep(&mut self, entry: Entry) {
         self.newest_bytes += self.bytes_of(entry.log_id.index);
         self.newest.push_back(entry);
-        while self.newest_bytes > MAX_CACHED_BYTES {
+        while self.newest_bytes > MAX_CACHED_BYTES || self.newest.len() > MAX_CACHED_ENTRIES {
             self.forget_oldest();
         }
     }
@@ -262,6 +264,13 @@ mod tests {
         index.purge(log_id(1, 20));
         add(&mut index, 21, 1);
         assert_eq!(found(&index, 21..22), Some(vec![21]));
+        for at in (22..).take(MAX_CACHED_ENTRIES) {
+            add(&mut index, at, 1);
+        }
+        assert_eq!(
+            (found(&index, 21..22), found(&index, 22..23)),
+            (None, Some(vec![22]))
+        );
     }
 
     #[test]

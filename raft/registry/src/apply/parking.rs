@@ -31,7 +31,7 @@ impl Step<'_> {
         }
         self.check_takes_sessions(&command.server, session.group())?;
         let (now, is_parked) = (self.now, session.is_parked());
-        self.registry.amend_session(id, |session| {
+        self.registry.update_session(id, |session| {
             session.placed_at_ms = now;
             session.move_target = if is_parked {
                 String::new()

@@ -48,6 +48,7 @@ impl Step<'_> {
             role: token.role.clone(),
             created_by: token.created_by.clone(),
         }));
+        self.registry.index.add_token(&token);
         self.registry.records.tokens.insert(token.id.clone(), token);
         self.update_admins();
         Ok(done(true))

@@ -177,7 +177,7 @@ impl Step<'_> {
 
     /// Follows the tokens with the role `admin`, as they are created, revoked, or have expired.
     pub(super) fn update_admins(&mut self) {
-        if self.registry.records.mark_admins(self.now) {
+        if self.registry.mark_admins(self.now) {
             self.settings_changed();
         }
     }

@@ -203,6 +203,23 @@ fn no_leader_gets_more_than_max_and_a_lost_server_counts_until_it_is_gone() {
 }
 
 #[test]
+fn a_session_is_leaving_until_it_has_moved_or_its_move_has_expired() {
+    let mut bench = with_open_session();
+    bench.add_ready_server();
+    bench.add_session("b", "bi-1");
+    let leaving = |bench: &Bench, later_ms: u64| -> String {
+        let sessions = bench.registry.leaving_sessions(bench.now + later_ms);
+        sessions.map(|it| it.session_id.as_str()).collect()
+    };
+    bench.done(bench.placing("a", "bi-2"));
+    assert_eq!([0, 3_600_000].map(|it| leaving(&bench, it)), ["a", ""]);
+    bench.hand_over("a", "bi-2", &[]);
+    assert_eq!(leaving(&bench, 0), "");
+    bench.done(scale(ServerAction::Drained, "bi-1"));
+    assert_eq!(leaving(&bench, 0), "b");
+}
+
+#[test]
 fn drivers_are_spread_over_the_nodes() {
     let mut bench = bench();
     bench.done(launch());

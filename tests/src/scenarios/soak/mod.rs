@@ -199,7 +199,8 @@ impl Site {
             let config = json!({
                 "spark.cores.max": "3", "spark.executor.cores": "3", "spark.executor.instances": "1",
                 "spark.local.dir": scratch,
-                // Spark deletes shuffle files and Delta drops tombstones early, so that neither looks like a leak.
+                // Spark drops old jobs and shuffle files early, and Delta its tombstones, so that none looks like a leak.
+                "spark.ui.retainedJobs": "200", "spark.ui.retainedStages": "200", "spark.sql.ui.retainedExecutions": "100",
                 "spark.cleaner.periodicGC.interval": "5min",
                 "spark.databricks.delta.properties.defaults.deletedFileRetentionDuration": "interval 10 minutes",
                 "spark.executor.extraJavaOptions": format!("-Djava.io.tmpdir={}", scratch.display()),
