@@ -38,6 +38,13 @@ impl Fault {
         Self::MetastoreKilled,
         Self::MetastorePaused,
     ];
+
+    fn hits_coordinator(self) -> bool {
+        matches!(
+            self,
+            Self::CoordinatorCrashed | Self::CoordinatorKilled | Self::CoordinatorPaused
+        )
+    }
 }
 
 impl Run {
@@ -46,6 +53,11 @@ impl Run {
         // Both shorter and longer than the 20 s after which a Spark server loses its table locks.
         let outage = Duration::from_secs(dice.between(5, 45).into());
         let node = any_of(&self.site.cluster.others(STEADY_NODE), dice)?;
+        // Otherwise the steady node would stay the leader, and no fault would cause an election.
+        if fault.hits_coordinator() && dice.once_in(2) {
+            let transfer = ["nodes", "transfer", &node.to_string()];
+            self.site.admin(&transfer).await?.expect(0)?;
+        }
         let mut process = |class| any_of(&self.site.processes_of(DISTURBED_GROUP, class)?, dice);
         match fault {
             Fault::CoordinatorCrashed => {

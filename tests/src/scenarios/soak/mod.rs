@@ -3,8 +3,8 @@
 //! This file starts the processes, and [`faults`] disturbs them. `users.py` has the users, and checks their answers.
 //! [`resources`] checks that the processes which are never killed do not grow.
 //!
-//! **Invariant:** the scenario does only what a service manager does: it starts killed coordinators and the metastore
-//! again. It runs no command of an operator.
+//! **Invariant:** after a fault, the scenario does only what a service manager does: it starts killed coordinators and
+//! the metastore again. No command of an operator helps Libra to recover.
 
 mod faults;
 mod resources;
@@ -20,8 +20,8 @@ use super::steps::{add_outcome, printed_steps};
 use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::harness::{
-    ADMIN_TOKEN, Certificates, Cluster, GroupProcess, Lake, Standalone, create_token, libra,
-    pyspark, sleep_for,
+    ADMIN_TOKEN, Certificates, Cluster, CommandOutput, GroupProcess, Lake, Standalone,
+    create_token, libra, pyspark, sleep_for,
 };
 use crate::report::Report;
 use crate::scene::NOWHERE;
@@ -274,8 +274,8 @@ impl Site {
         Ok(fs::rename(unfinished, self.folder.path().join("phase"))?)
     }
 
-    /// Runs `libra admin doctor`. Each problem fails the run, because an operator would have to fix it.
-    async fn ask_doctor(&self, report: &mut Report) -> Result<()> {
+    /// Runs `libra admin` as an administrator.
+    async fn admin(&self, command: &[&str]) -> Result<CommandOutput> {
         let endpoint = format!("127.0.0.1:{}", self.cluster.node(STEADY_NODE)?.grpc());
         let [token, ca] = [
             self.folder.path().join("token"),
@@ -291,7 +291,12 @@ impl Site {
             "--ca",
             &ca,
         ];
-        let printed = libra(&[&login[..], &["doctor", "--output", "json"]].concat()).await?;
+        libra(&[&login[..], command].concat()).await
+    }
+
+    /// Runs `libra admin doctor`. Each problem fails the run, because an operator would have to fix it.
+    async fn ask_doctor(&self, report: &mut Report) -> Result<()> {
+        let printed = self.admin(&["doctor", "--output", "json"]).await?;
         let answer: serde_json::Value = serde_json::from_str(&printed.out).context(printed.err)?;
         for finding in answer["findings"].as_array().context("no findings")? {
             let text = format!("doctor: {}: {}", finding["severity"], finding["what"]);

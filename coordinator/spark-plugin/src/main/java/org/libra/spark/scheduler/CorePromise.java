@@ -26,8 +26,8 @@ final class CorePromise {
           report(
               "limited",
               "no pool has reserved cores, so this guarantee holds only while all tasks are short",
-              "add one executor core to Spark, then reserve it: libra admin pools set interactive"
-                  + " --reserved-slots 1 --reserved-cores 1"));
+              "add one executor core to Spark, then reserve it for a pool of this server's group:"
+                  + " libra admin pools set POOL --reserved-slots 1 --reserved-cores 1"));
     }
     if (!context.getSchedulingMode().equals(SchedulingMode.FAIR())) {
       return List.of(
