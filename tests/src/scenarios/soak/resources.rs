@@ -235,7 +235,8 @@ fn figures_of(pid: u32) -> [f64; 4] {
         .find_map(|it| it.strip_prefix("SPARK_EXECUTOR_DIRS="));
     let disk = scratch.map_or(0.0, |it| megabytes_below(Path::new(it)));
     [
-        field("VmRSS:") * 1024.0 / 1e6,
+        // `VmRSS` includes the pages of the program file. Their eviction can hide a leak.
+        field("RssAnon:") * 1024.0 / 1e6,
         files as f64,
         field("Threads:"),
         disk,
