@@ -34,8 +34,8 @@ const fn case(off: &'static str, fault: Fault, injections: usize, runs: usize) -
     }
 }
 
-/// The default number of slots would hide a missing limit. With these, the clients need sometimes more, sometimes fewer.
-const SCARCE_SLOTS: u64 = 4;
+/// The default number of slots would hide a missing limit. On a slow machine, few statements overlap.
+const SCARCE_SLOTS: u64 = 1;
 
 /// Name of the case without fsync. All other names are safety checks of the coordinator.
 const FSYNC: &str = "fsync";

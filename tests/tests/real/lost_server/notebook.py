@@ -194,6 +194,10 @@ def count(state):
     return len(api.statements(state))
 
 
+def running_cells():
+    return [it for it in api.statements("running") if it["sessionId"].startswith((spark.session_id, careful.session_id))]
+
+
 def servers():
     return {session["server"] for session in api.call("GET", "sessions")["sessions"]}
 
@@ -246,14 +250,14 @@ for _ in range(LOSSES):
     for session in (asks_sql, asks_columns):
         session.read.csv(str(grows), header=True).dropna().createOrReplaceTempView("complete")
     grows.write_text("a,b\n1,\n")
-    cancelled = count("cancelled")
     threads = [threading.Thread(target=run) for run in (read_half, read_slowly, read_carefully, write_slowly)]
     threads[0].start()
     wait_until("the first row", lambda: "first row" in ends)
     reattached.clear()
     for thread in threads[1:]:
         thread.start()
-    wait_until("all run, and one has reattached", lambda: count("running") >= len(threads) and reattached.is_set())
+    wait_until("all run, and one has reattached", lambda: len(running_cells()) == len(threads) and reattached.is_set())
+    interrupted = running_cells()
     writers.begin()
     print("ready", flush=True)
     wait_until("the kill", (FOLDER / "killed").exists, seconds=600)
@@ -268,7 +272,9 @@ for _ in range(LOSSES):
     assert "LIBRA_OUTCOME_UNKNOWN" in ends["write"], ends
     assert "LIBRA_OUTCOME_UNKNOWN" in ends["careful"], ends
     assert "LIBRA_RESULT_LOST" in ends["half"], ends
-    assert count("cancelled") == cancelled
+    # Other statements may be cancelled: after a write, JDBC asks for its empty result and abandons that query.
+    states = sorted(api.ended(it)["state"] for it in interrupted)
+    assert states == ["failed", "failed", "failed", "succeeded"], states
     for ask in (lambda: asks_sql.sql("SELECT * FROM complete"), lambda: asks_columns.table("complete").columns):
         fails(ask, "LIBRA_SESSION_RESET", "view complete")
         fails(ask, "TABLE_OR_VIEW_NOT_FOUND")
