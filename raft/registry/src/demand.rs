@@ -168,7 +168,7 @@ impl Registry {
     /// Whether a queued statement could take a free slot of the server now. New statements must be queued behind such
     /// a statement.
     pub(super) fn has_waiting(&self, server: &str) -> bool {
-        // Otherwise the scheduler would enforce the limit for as long as there is a queue.
+        // New statements must then bypass the queue, because the scheduler enforces the slot limit too.
         if safety::is_off(Safety::SlotReferee) {
             return false;
         }

@@ -34,7 +34,7 @@ const fn case(off: &'static str, fault: Fault, injections: usize, runs: usize) -
     }
 }
 
-/// The default number of slots would hide a missing limit. On a slow machine, few statements overlap.
+/// With one slot, any two concurrent statements exceed the limit. A slow machine rarely runs many at once.
 const SCARCE_SLOTS: u64 = 1;
 
 /// Name of the case without fsync. All other names are safety checks of the coordinator.
