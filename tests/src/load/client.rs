@@ -87,8 +87,16 @@ impl Client {
             Kind::Short | Kind::Rows | Kind::Big | Kind::Slow | Kind::Failing => false,
         };
         if stopped {
-            sleep(Duration::from_millis(self.dice.below(900))).await;
             let deadline = Instant::now() + RETRY_LIMIT;
+            // With a long queue, the pause alone would cancel only queued statements.
+            if self.dice.once_in(2) {
+                while matches!(self.calls.look(job, 0).await, Lookup::Found(State::Queued))
+                    && Instant::now() < deadline
+                {
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+            sleep(Duration::from_millis(self.dice.below(900))).await;
             while !self.calls.cancel(job).await && Instant::now() < deadline {
                 sleep(RETRY_PAUSE).await;
             }

@@ -16,8 +16,8 @@ use super::frames::{body_of, response_of, trailers_of, with_prefix};
 use super::status;
 use super::upstreams::Upstream;
 
-/// Longer than Libra takes to give up a server that runs nothing.
-const MAX_WAIT: Duration = Duration::from_secs(150);
+/// The only server is not given up until it has restarted. PySpark retries for about as long.
+const MAX_WAIT: Duration = Duration::from_mins(10);
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Whether the registry has given up the attempt in the Spark session of `upstream`. While the server seems to be dying,
@@ -29,6 +29,7 @@ pub(super) async fn is_attempt_lost(upstream: &Upstream, operation: &str) -> boo
             return true;
         }
         if !record.is_recoverable()
+            || record.state().has_ended()
             || Instant::now() > until
             || upstream.spark().has_context().await == Ok(true)
         {
