@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use libra_proto::raft as wire;
+use prost::Message as _;
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
+use super::peers::ConnectionKind;
 use super::wire::append_to;
 use crate::type_config::AppendRequest;
 
@@ -21,6 +23,8 @@ use crate::type_config::AppendRequest;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for opening a stream, which does not wait for a disk.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_millis(500);
+/// Size from which a request is *large*: at 2 Mbit/s, it takes almost the default timeout of a ping.
+const LARGE_REQUEST_BYTES: usize = 64 << 10;
 
 /// Lets one request at a time pass. If this gate is dropped, no more requests follow.
 #[derive(Debug)]
@@ -38,9 +42,14 @@ impl SendGate {
 }
 
 /// Returns the stream of requests to send, and the gate that lets them pass. Only the first request has the envelope.
+///
+/// Each request updates `last_was_large`. A stream on the bulk connection ends after a small request, so that openraft
+/// returns to the connection that detects failures sooner.
 pub(super) fn requests<S>(
     input: S,
     envelope: wire::Envelope,
+    kind: ConnectionKind,
+    last_was_large: Arc<AtomicBool>,
 ) -> (
     impl Stream<Item = wire::AppendRequest> + Send + 'static,
     SendGate,
@@ -58,9 +67,17 @@ where
     let start = (input, Some(envelope), turn);
     let requests = futures::stream::unfold(start, move |(mut input, mut envelope, mut turn)| {
         let awaits_answer = Arc::clone(&awaits_answer);
+        let last_was_large = Arc::clone(&last_was_large);
         async move {
             turn.recv().await?;
+            if kind == ConnectionKind::Bulk && !last_was_large.load(Ordering::Relaxed) {
+                return None;
+            }
             let request = append_to(&input.next().await?, envelope.take());
+            last_was_large.store(
+                request.encoded_len() >= LARGE_REQUEST_BYTES,
+                Ordering::Relaxed,
+            );
             awaits_answer.store(true, Ordering::Relaxed);
             Some((request, (input, envelope, turn)))
         }
@@ -103,15 +120,34 @@ mod tests {
     use super::*;
     use crate::type_config::vote;
 
-    #[test]
-    fn a_request_waits_for_the_answer_to_the_one_before() {
+    fn small_requests(kind: ConnectionKind) -> (impl Stream<Item = wire::AppendRequest>, SendGate) {
         let request = || AppendRequest {
             vote: vote(1, 1, true),
             prev_log_id: None,
             entries: Vec::new(),
             leader_commit: None,
         };
-        let (requests, gate) = requests(repeat_with(request), wire::Envelope::default());
+        let last_was_large = Arc::new(AtomicBool::new(kind == ConnectionKind::Bulk));
+        requests(
+            repeat_with(request),
+            wire::Envelope::default(),
+            kind,
+            last_was_large,
+        )
+    }
+
+    #[test]
+    fn a_small_request_ends_a_stream_on_the_bulk_connection() {
+        let (requests, gate) = small_requests(ConnectionKind::Bulk);
+        let mut requests = Box::pin(requests);
+        assert!(requests.next().now_or_never().flatten().is_some());
+        gate.answered();
+        assert_eq!(requests.next().now_or_never(), Some(None));
+    }
+
+    #[test]
+    fn a_request_waits_for_the_answer_to_the_one_before() {
+        let (requests, gate) = small_requests(ConnectionKind::Log);
         let mut requests = Box::pin(requests);
         let mut next = || requests.next().now_or_never();
         let first = next().flatten().unwrap();

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::iter;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -53,6 +54,7 @@ impl Network {
             target,
             kind,
             failures: 0,
+            last_was_large: Arc::default(),
         }
     }
 }
@@ -69,7 +71,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 
     async fn new_snapshot_client(&mut self, target: u64, node: &Peer) -> Client {
-        self.client(target, node, ConnectionKind::Snapshot)
+        self.client(target, node, ConnectionKind::Bulk)
     }
 }
 
@@ -81,6 +83,8 @@ pub(crate) struct Client {
     kind: ConnectionKind,
     /// Number of failed attempts to open a stream since the last success.
     failures: usize,
+    /// Whether the last request with log entries was large.
+    last_was_large: Arc<AtomicBool>,
 }
 
 impl Client {
@@ -181,8 +185,16 @@ impl RaftNetworkV2<TypeConfig> for Client {
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let (mut client, envelope) = self.route(self.kind)?;
-            let (requests, gate) = append::requests(input, envelope);
+            // On a slow link, a large request delays a ping until the connection is closed. Each repetition on the same
+            // kind of connection would fail in the same way.
+            let kind = if self.last_was_large.load(Ordering::Relaxed) {
+                ConnectionKind::Bulk
+            } else {
+                self.kind
+            };
+            let (mut client, envelope) = self.route(kind)?;
+            let (requests, gate) =
+                append::requests(input, envelope, kind, Arc::clone(&self.last_was_large));
             // Time to wait for the response headers only. The peer sends them at once, even before the first request,
             // so this limit can be short.
             let limit = option.hard_ttl().max(append::OPEN_TIMEOUT);

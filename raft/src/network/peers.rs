@@ -16,6 +16,9 @@ use super::connector::{Dial, InvalidAddress, endpoint};
 use crate::options::Options;
 use crate::type_config::{Peer, StoredMembership};
 
+/// Minimum timeout of a ping on [`ConnectionKind::Bulk`]. The ping waits behind up to 1 MiB of data.
+const BULK_PING_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Kinds of messages between nodes. Each kind has its own connection, so that no message waits for one of another
 /// kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +26,8 @@ pub(crate) enum ConnectionKind {
     Log,
     /// Heartbeats, votes, transfers of leadership.
     Control,
-    Snapshot,
+    /// Snapshots, and log entries that may be too large for the pings of [`Self::Log`].
+    Bulk,
     /// Requests to the leader, and the forming of groups.
     Requests,
 }
@@ -125,7 +129,11 @@ impl Peers {
         let channel = match channels.get(&key) {
             Some(channel) => channel.clone(),
             None => {
-                let channel = (self.dial)(&endpoint(address, self.timeout)?);
+                let mut endpoint = endpoint(address, self.timeout)?;
+                if kind == ConnectionKind::Bulk {
+                    endpoint = endpoint.keep_alive_timeout(self.timeout.max(BULK_PING_TIMEOUT));
+                }
+                let channel = (self.dial)(&endpoint);
                 channels.insert(key, channel.clone());
                 channel
             }

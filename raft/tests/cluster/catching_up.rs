@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use libra_proto::registry::{Command, Members, command};
 use libra_raft::SnapshotPolicy;
 
-use crate::cluster::support::{Group, named, pools, propose_all, read_pools, until};
+use crate::cluster::support::{Group, named, pools, propose_all, put_pool, read_pools, until};
 
 /// A group with short logs.
 async fn snapshotting() -> Group {
@@ -56,6 +57,46 @@ async fn a_lagging_node_installs_a_snapshot() {
     assert_eq!(read_pools(&group.handle(away)).await, named(0..number + 5));
     group.agree().await;
     group.shutdown().await;
+}
+
+/// Creates a pool whose record has 15 kB.
+fn put_large_pool(number: u64) -> Command {
+    let mut command = put_pool(number);
+    let Some(command::Kind::PutPool(put)) = &mut command.kind else {
+        unreachable!()
+    };
+    put.pool.as_mut().unwrap().open_to = Some(Members {
+        users: (0..250).map(|user| format!("u{user:057}")).collect(),
+        groups: Vec::new(),
+    });
+    command
+}
+
+/// The transfer takes 3 s, which is six times the usual timeout of a ping.
+async fn catch_up_on_a_slow_link(mut group: Group) {
+    let away = group.follower().await;
+    group.kill(away).await;
+    let leader = group.handle(group.leader().await);
+    for number in 0..50 {
+        leader.propose(put_large_pool(number)).await.unwrap();
+    }
+    group.net.throttle(away);
+    group.start(away).await;
+    let handle = group.handle(away);
+    until("the node to catch up", || pools(&handle) == named(0..50)).await;
+    propose_all(&leader, 50..55).await;
+    group.agree().await;
+    group.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_crosses_a_slow_link() {
+    catch_up_on_a_slow_link(Group::formed(3).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_crosses_a_slow_link() {
+    catch_up_on_a_slow_link(snapshotting().await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

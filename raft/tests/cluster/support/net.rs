@@ -1,13 +1,14 @@
-//! The network between the nodes of a test. Every connection can be cut.
+//! The network between the nodes of a test. Every connection can be cut or throttled.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use libra_raft::Dial;
-use tokio::io::DuplexStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tonic::transport::{Endpoint, Uri};
@@ -29,6 +30,7 @@ pub(crate) struct Net {
     /// Names of the nodes, and where they listen now.
     places: Mutex<BTreeMap<String, (u64, SocketAddr)>>,
     cuts: watch::Sender<Cuts>,
+    throttled: Mutex<BTreeSet<u64>>,
 }
 
 impl Net {
@@ -36,6 +38,7 @@ impl Net {
         Arc::new(Self {
             places: Mutex::default(),
             cuts: watch::Sender::new(Cuts::new()),
+            throttled: Mutex::default(),
         })
     }
 
@@ -52,6 +55,11 @@ impl Net {
                 cuts.insert((other, node_id), cut);
             }
         });
+    }
+
+    /// Limits each new connection to this node to 250 kB/s.
+    pub(crate) fn throttle(&self, node_id: u64) {
+        self.throttled.lock().unwrap().insert(node_id);
     }
 
     pub(crate) fn heal(&self) {
@@ -87,7 +95,30 @@ async fn dial(net: Arc<Net>, from: u64, name: String) -> io::Result<TokioIo<Dupl
     stream.set_nodelay(true)?;
     let (near, far) = tokio::io::duplex(64 << 10);
     tokio::spawn(pump(far, stream, from, to, cuts));
-    Ok(TokioIo::new(near))
+    if !net.throttled.lock().unwrap().contains(&to) {
+        return Ok(TokioIo::new(near));
+    }
+    // Like the send buffer of a socket.
+    let (buffered, far) = tokio::io::duplex(1 << 20);
+    tokio::spawn(pump_slowly(far, near));
+    Ok(TokioIo::new(buffered))
+}
+
+async fn pump_slowly(sender: DuplexStream, receiver: DuplexStream) -> io::Result<u64> {
+    let (mut requests, mut to_sender) = tokio::io::split(sender);
+    let (mut answers, mut to_receiver) = tokio::io::split(receiver);
+    let send = async {
+        let mut buffer = vec![0; 16 << 10];
+        while let bytes @ 1.. = requests.read(&mut buffer).await? {
+            tokio::time::sleep(Duration::from_micros(4 * bytes as u64)).await;
+            to_receiver.write_all(&buffer[..bytes]).await?;
+        }
+        Ok(0)
+    };
+    tokio::select! {
+        ended = send => ended,
+        ended = tokio::io::copy(&mut answers, &mut to_sender) => ended,
+    }
 }
 
 async fn pump(
