@@ -7,7 +7,7 @@ use http::{HeaderValue, StatusCode};
 use libra_api::{Granted, PolicyList, RightRequest, RightsOfUser};
 use libra_proto::admin::ListGrantsResponse;
 use libra_proto::registry::GrantChange;
-use libra_proto::types::Naming;
+use libra_proto::types::{Naming, UserName};
 use libra_service::{ALL, GrantFilter, GrantOutcome, RightsQuestion, parse_grants};
 
 use super::Head;
@@ -89,7 +89,12 @@ pub(crate) async fn reasons(State(api): State<Api>, head: Head) -> Result<Respon
     ),
     responses((status = 200, description = "The policies", body = PolicyList)))]
 pub(crate) async fn policies(State(api): State<Api>, head: Head) -> Result<Response, Problem> {
-    let [table, user] = filters(&head, ["table", "user"])?;
+    let mut query = head.query(&["table", "user"]);
+    let table = query.non_empty_text("table");
+    let user = query
+        .parsed::<UserName>("user", "the name of a user")
+        .map(String::from);
+    query.finish()?;
     let (rights, caller) = (&api.services().rights, head.caller(&api));
     let list = rights.policies(&caller, table.as_deref(), user.as_deref());
     Ok(Json(list.await?).into_response())
