@@ -26,7 +26,7 @@ pub(crate) enum ConnectionKind {
     Log,
     /// Heartbeats, votes, transfers of leadership.
     Control,
-    /// Snapshots, and log entries that may be too large for the pings of [`Self::Log`].
+    /// Carries snapshots and large batches of log entries. It has a longer ping timeout than the other connections.
     Bulk,
     /// Requests to the leader, and the forming of groups.
     Requests,

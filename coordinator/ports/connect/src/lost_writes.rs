@@ -16,7 +16,7 @@ use super::frames::{body_of, response_of, trailers_of, with_prefix};
 use super::status;
 use super::upstreams::Upstream;
 
-/// The only server is not given up until it has restarted. PySpark retries for about as long.
+/// If there is no other server, a write must wait for the restart of its own. That can take minutes.
 const MAX_WAIT: Duration = Duration::from_mins(10);
 const PAUSE: Duration = Duration::from_millis(250);
 

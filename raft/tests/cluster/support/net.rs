@@ -98,7 +98,7 @@ async fn dial(net: Arc<Net>, from: u64, name: String) -> io::Result<TokioIo<Dupl
     if !net.throttled.lock().unwrap().contains(&to) {
         return Ok(TokioIo::new(near));
     }
-    // Like the send buffer of a socket.
+    // A ping waits behind the data in this buffer, as in the send buffer of a socket.
     let (buffered, far) = tokio::io::duplex(1 << 20);
     tokio::spawn(pump_slowly(far, near));
     Ok(TokioIo::new(buffered))
