@@ -25,9 +25,9 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Warning
             }
         };
-        let make_room = format!(
-            "add workers to Spark's cluster, or reduce the size or number of servers: libra admin server-groups set \
-             {name}"
+        let unblock = format!(
+            "provide what the server waits for, such as workers, quota or a Kubernetes privilege; or reduce the size or \
+             number of servers: libra admin server-groups set {name}"
         );
         if let Some(FailedStarts {
             count: starts,
@@ -45,16 +45,16 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                     "{starts} {} of the server group {name} failed to start. Last error: {reason}",
                     if *starts == 1 { "server" } else { "servers" }
                 ),
-                if *lacked_room { &make_room } else { &correct },
+                if *lacked_room { &unblock } else { &correct },
             );
         }
         for server in &group.servers {
             let Server { id, waits_for, .. } = server;
             if !waits_for.is_empty() {
                 let what = format!(
-                    "Spark's cluster has no room for {id} of the server group {name}: the server waits for {waits_for}"
+                    "Spark's cluster cannot run {id} of the server group {name}: the server waits for {waits_for}"
                 );
-                add(problem_if(group.need > 0), what, &make_room);
+                add(problem_if(group.need > 0), what, &unblock);
             }
             // The check `spark` asks each node about the fixed servers.
             if server.unreachable && group.kind() != ServerGroupKind::Fixed {

@@ -83,7 +83,7 @@ pub(super) const ROWS: &[Row] = &[
             let group = add_group(facts, &[ServerState::Warming]);
             (group.need, group.servers[0].waits_for) = (1, "a worker".to_owned());
         },
-        &[(Servers, Problem, None, "no room for bi-1")],
+        &[(Servers, Problem, None, "cannot run bi-1")],
     ),
     (
         "one of two servers does not answer",
