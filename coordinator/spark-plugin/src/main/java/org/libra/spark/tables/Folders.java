@@ -106,12 +106,19 @@ public final class Folders {
 
   /** Removes a folder, unless there is something in it. */
   public static void removeIfEmpty(FileSystem fs, Path folder) throws IOException {
+    if (isLocal(fs) || (!folder.isRoot() && list(fs, folder).length == 0)) {
+      removeIfStillEmpty(fs, folder);
+    }
+  }
+
+  /** Removes a folder that the caller has just seen empty, unless another writer now uses it. */
+  static void removeIfStillEmpty(FileSystem fs, Path folder) throws IOException {
     try {
-      if ("file".equals(fs.getUri().getScheme())) {
+      if (isLocal(fs)) {
         // Use Java's delete, which fails atomically if the folder is not empty. Hadoop's local
         // delete checks first, and would also delete a file that appears after the check.
         Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
-      } else if (!folder.isRoot() && list(fs, folder).length == 0) {
+      } else {
         // The folder was just seen to be empty, so this call rarely fails. A failure is hard to
         // handle, because each file system throws a different exception for a non-empty folder.
         fs.delete(folder, false);
@@ -119,6 +126,10 @@ public final class Folders {
     } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {
       // Another writer still uses the folder, and will remove it.
     }
+  }
+
+  private static boolean isLocal(FileSystem fs) {
+    return "file".equals(fs.getUri().getScheme());
   }
 
   /** Returns whether the path is the folder itself, or lies somewhere below it. */

@@ -146,13 +146,19 @@ public final class JobFolder {
     fs.delete(path, true);
     Path all = path.getParent();
     long oldest = System.currentTimeMillis() - ABANDONED_AFTER_MS;
+    // The folder is listed only once: on S3, listing an empty folder costs three requests.
+    boolean isEmpty = true;
     for (FileStatus other : Folders.list(fs, all)) {
       // Skip folders with modification time 0: some object stores report 0 for every folder.
       if (other.getModificationTime() > 0 && other.getModificationTime() < oldest) {
         fs.delete(other.getPath(), true);
+      } else {
+        isEmpty = false;
       }
     }
-    Folders.removeIfEmpty(fs, all);
+    if (isEmpty) {
+      Folders.removeIfStillEmpty(fs, all);
+    }
   }
 
   /**
