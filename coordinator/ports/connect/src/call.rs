@@ -80,6 +80,20 @@ fn has_no_server(response: &Result<http::Response<Body>, Failure>) -> bool {
     is_starting || loss_in(response).is_some()
 }
 
+/// If a call has failed for lack of a Spark server, makes its error tell the client whether to retry. `executed` is the
+/// id of the operation that the call has tried to start.
+fn explain_loss(
+    response: Result<http::Response<Body>, Failure>,
+    upstream: &Upstream,
+    executed: Option<&str>,
+) -> Result<http::Response<Body>, Failure> {
+    if !has_no_server(&response) {
+        return response;
+    }
+    let record = executed.and_then(|id| upstream.statement(id));
+    response.map_err(|failure| lost_writes::unanswered(failure, record.as_deref()))
+}
+
 /// Whether the server has survived a broken connection. It then answers a repeated request from the first response on,
 /// which the client may have released.
 fn has_lost_beginning(response: &Result<http::Response<Body>, Failure>) -> bool {
@@ -190,11 +204,14 @@ impl Connect {
                 query,
             };
             call.upstream.send_heartbeat();
-            match method {
-                Method::AddArtifacts => self.add_artifacts(call, first, messages).await,
+            let (upstream, operation) = (Arc::clone(&call.upstream), call.ids.operation_id.clone());
+            let response = match method {
+                Method::AddArtifacts => return self.add_artifacts(call, first, messages).await,
                 _ if call.upstream.keeps_state => self.dispatch_until_moved(call, first).await,
                 _ => self.dispatch(call, first).await,
-            }
+            };
+            let executed = operation.filter(|_| method == Method::ExecutePlan);
+            explain_loss(response, &upstream, executed.as_deref())
         };
         let response = Box::pin(response).await;
         if stream.is_some_and(|stream| stream.is_active()) && has_no_server(&response) {
@@ -338,6 +355,7 @@ impl Connect {
                     _ => break response,
                 }
             };
+            let response = explain_loss(response, &call.upstream, Some(id));
             let access = call.access;
             response.unwrap_or_else(|failure| access.driver_status(repeatable(failure)).into_http())
         })

@@ -1,7 +1,9 @@
 //! What the client of a write sees when its Spark server is lost. The registry decides whether the write runs again.
 
+use std::error::Error as _;
 use std::time::Duration;
 
+use libra_front::Failure;
 use libra_proto::registry::{StatementRecord, Written};
 use libra_proto::spark::execute_plan_response::{ResponseType, ResultComplete, SqlCommandResult};
 use libra_proto::spark::relation::RelType;
@@ -13,12 +15,14 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::frames::{body_of, response_of, trailers_of, with_prefix};
+use super::operations::is_reattachable;
 use super::status;
 use super::upstreams::Upstream;
 
 /// If there is no other server, a write must wait for the restart of its own. That can take minutes.
 const MAX_WAIT: Duration = Duration::from_mins(10);
 const PAUSE: Duration = Duration::from_millis(250);
+const BROKEN: &str = "the connection to Spark broke";
 
 /// Whether the registry has given up the attempt in the Spark session of `upstream`. While the server seems to be dying,
 /// this waits for that decision.
@@ -42,15 +46,40 @@ pub(super) async fn is_attempt_lost(upstream: &Upstream, operation: &str) -> boo
 
 /// The error for the client of an operation whose stream from Spark has broken. `None` if this call can send it again.
 pub(super) async fn unless_repeatable(upstream: &Upstream, operation: &str) -> Option<Status> {
-    const BROKEN: &str = "the connection to Spark broke";
     let record = upstream.statement(operation).filter(|it| !it.is_query())?;
-    if record.forwarded.as_ref()?.reattachable || !record.can_write() {
+    if !could_be_doubled(&record) {
         return Some(Status::unavailable(BROKEN));
     }
-    // After UNAVAILABLE, this client could send the write again with another operation id.
-    let unknown = status::of_spark(&ErrorClass::OutcomeUnknown.error(BROKEN));
-    (!is_attempt_lost(upstream, operation).await)
-        .then(|| status::with_written(&unknown, Written::Unknown))
+    (!is_attempt_lost(upstream, operation).await).then(outcome_unknown)
+}
+
+/// The error for a client whose call has got no response from Spark. `record` is the statement of the call, if any.
+///
+/// Clients retry after UNAVAILABLE, and after no other code. But tonic reports most broken connections as UNKNOWN.
+pub(super) fn unanswered(failure: Failure, record: Option<&StatementRecord>) -> Failure {
+    let may_have_run =
+        |it: &StatementRecord| it.started_at_ms > 0 && (!it.waits_again || it.is_in_doubt());
+    match record.filter(|it| could_be_doubled(it)) {
+        Some(write) if write.state().has_ended() => return status::ended(write).into(),
+        Some(write) if may_have_run(write) => return outcome_unknown().into(),
+        _ => {}
+    }
+    match failure {
+        Failure::Status(status) if status.source().is_some() => {
+            Status::unavailable(format!("no connection to Spark: {}", status.message())).into()
+        }
+        other => other,
+    }
+}
+
+/// Whether a retry could write twice. A client that cannot reattach may retry with another operation id.
+fn could_be_doubled(record: &StatementRecord) -> bool {
+    !is_reattachable(record) && record.can_write()
+}
+
+fn outcome_unknown() -> Status {
+    let error = status::of_spark(&ErrorClass::OutcomeUnknown.error(BROKEN));
+    status::with_written(&error, Written::Unknown)
 }
 
 /// The responses of a write whose commit was found in the table's log. Spark's own responses are lost.

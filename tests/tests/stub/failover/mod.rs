@@ -4,6 +4,7 @@
 //! **Invariant:** the stub's ledger counts what ran. No statement runs twice, whatever happens.
 
 mod batches;
+mod broken_calls;
 mod bytes;
 mod clients;
 mod crashes;

@@ -94,8 +94,13 @@ pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
 
 /// A query of a Spark Connect client, whose response can be read again.
 pub(crate) fn execute_request(session: &str, operation: &str) -> ExecutePlanRequest {
+    sql_request(session, operation, "SELECT 1")
+}
+
+/// Like [`execute_request`], for any SQL text.
+pub(crate) fn sql_request(session: &str, operation: &str, text: &str) -> ExecutePlanRequest {
     let sql = Sql {
-        query: "SELECT 1".to_owned(),
+        query: text.to_owned(),
         ..Sql::default()
     };
     let root = Relation {

@@ -1,0 +1,80 @@
+//! What a Spark Connect client hears if the connection to Spark breaks before Spark's first response.
+
+use std::net::SocketAddr;
+
+use anyhow::{Context as _, Result, ensure};
+use libra_proto::spark::spark_connect_service_client::SparkConnectServiceClient;
+use libra_tests::harness::Libra;
+use libra_tests::stub::conformance::probe::new_id;
+use libra_tests::stub::engine::Settings;
+use libra_tests::stub::server::StubSpark;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
+use tokio::net::{TcpListener, TcpStream};
+use tonic::Code;
+use tonic::transport::Endpoint;
+
+use crate::support::sql_request;
+
+/// A request that names this table breaks its connection.
+const TABLE: &str = "unanswered";
+
+/// Forwards a connection to Spark, until a request names [`TABLE`].
+async fn forward(mut node: TcpStream, spark: SocketAddr) -> Result<()> {
+    let mut spark = TcpStream::connect(spark).await?;
+    let ((mut from_node, mut to_node), (mut from_spark, mut to_spark)) =
+        (node.split(), spark.split());
+    let requests = async {
+        let (mut bytes, mut sent) = (Vec::new(), 0);
+        while from_node.read_buf(&mut bytes).await? > 0
+            && !String::from_utf8_lossy(&bytes).contains(TABLE)
+        {
+            to_spark.write_all(&bytes[sent..]).await?;
+            sent = bytes.len();
+        }
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        ended = requests => ended,
+        _ = copy(&mut from_spark, &mut to_node) => Ok(()),
+    }
+}
+
+#[tokio::test]
+async fn a_client_is_told_to_retry_unless_that_could_double_a_write() -> Result<()> {
+    let stub = StubSpark::start(Settings::default()).await?;
+    let proxy = TcpListener::bind("127.0.0.1:0").await?;
+    let (spark, address) = (stub.address(), proxy.local_addr()?);
+    tokio::spawn(async move {
+        while let Ok((node, _)) = proxy.accept().await {
+            tokio::spawn(forward(node, spark));
+        }
+    });
+    let node = Libra::on(&format!("sc://{address}")).start().await?;
+    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{}", node.connect()))?;
+    let mut client = SparkConnectServiceClient::new(endpoint.connect().await?);
+    let (query, write) = (
+        format!("SELECT * FROM {TABLE}"),
+        format!("INSERT INTO {TABLE} VALUES (1)"),
+    );
+    for (sql, can_reattach, code, words) in [
+        (&query, true, Code::Unavailable, "no connection to Spark"),
+        (&query, false, Code::Unavailable, "no connection to Spark"),
+        (&write, true, Code::Unavailable, "no connection to Spark"),
+        (&write, false, Code::Internal, "LIBRA_OUTCOME_UNKNOWN"),
+    ] {
+        let mut request = sql_request(&new_id(), &new_id(), sql);
+        if !can_reattach {
+            request.request_options.clear();
+        }
+        let error = client
+            .execute_plan(request)
+            .await
+            .err()
+            .context("Spark has answered")?;
+        ensure!(
+            error.code() == code && error.message().contains(words),
+            "{sql}, can reattach: {can_reattach}: {error}"
+        );
+    }
+    Ok(())
+}
