@@ -45,8 +45,8 @@ PROMISED = {
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
 READY_WITHIN = 300
-# One command waits until Spark has started again.
-COMMAND_WITHIN = 300
+# The longest block runs a DAG of Airflow twice, and each run starts a Spark application.
+COMMAND_WITHIN = 600
 # `libra admin doctor` exits with 1 if it finds a problem, such as a slow disk of this machine.
 # With `exec`, the `$!` of a coordinator in the background is its own process.
 DOCTOR = """libra() { [[ $1 != serve ]] || exec libra "$@"; command libra "$@" || [[ "$1 $2 $?" == "admin doctor 1" ]]; }"""
@@ -169,10 +169,13 @@ def run(language, text, folder, environment, login=""):
     functions.touch()
     script = f"set -eo pipefail\n. '{functions}'\n{DOCTOR}\n{login}{text}\nenv -0 >'{saved}'\ndeclare -f >'{functions}'\n"
     began = time.monotonic()
-    done = subprocess.run(
-        ["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=COMMAND_WITHIN,
-    )
+    try:
+        done = subprocess.run(
+            ["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=COMMAND_WITHIN,
+        )
+    except subprocess.TimeoutExpired as late:
+        sys.exit(f"$ {text}{(late.stdout or b'').decode(errors='replace')}this command has not ended in {COMMAND_WITHIN} s")
     print(f"$ {text}{done.stdout}({time.monotonic() - began:.0f} s)\n", flush=True)
     # curl exits with 0 even if the server returns an error.
     if done.returncode != 0 or "urn:libra:problem" in done.stdout:
