@@ -15,7 +15,6 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::frames::{body_of, response_of, trailers_of, with_prefix};
-use super::operations::is_reattachable;
 use super::status;
 use super::upstreams::Upstream;
 
@@ -74,7 +73,7 @@ pub(super) fn unanswered(failure: Failure, record: Option<&StatementRecord>) -> 
 
 /// Whether a retry could write twice. A client that cannot reattach may retry with another operation id.
 fn could_be_doubled(record: &StatementRecord) -> bool {
-    !is_reattachable(record) && record.can_write()
+    record.forwarded.as_ref().is_some_and(|it| !it.reattachable) && record.can_write()
 }
 
 fn outcome_unknown() -> Status {
