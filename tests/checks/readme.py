@@ -45,7 +45,7 @@ PROMISED = {
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 WITH_LOGIN = " --set libra.security.authentication=token"
 READY_WITHIN = 300
-# The longest block runs a DAG of Airflow twice, and each run starts a Spark application.
+# On a busy machine, installing Airflow or running its example can take five minutes.
 COMMAND_WITHIN = 600
 # `libra admin doctor` exits with 1 if it finds a problem, such as a slow disk of this machine.
 # With `exec`, the `$!` of a coordinator in the background is its own process.

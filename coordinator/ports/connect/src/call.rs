@@ -80,8 +80,8 @@ fn has_no_server(response: &Result<http::Response<Body>, Failure>) -> bool {
     is_starting || loss_in(response).is_some()
 }
 
-/// If a call has failed for lack of a Spark server, makes its error tell the client whether to retry. `executed` is the
-/// id of the operation that the call has tried to start.
+/// Replaces the error of an unavailable Spark server with one that tells the client whether to retry.
+/// `executed` is the operation id of an ExecutePlan call.
 fn explain_loss(
     response: Result<http::Response<Body>, Failure>,
     upstream: &Upstream,

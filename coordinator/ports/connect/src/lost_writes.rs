@@ -52,9 +52,9 @@ pub(super) async fn unless_repeatable(upstream: &Upstream, operation: &str) -> O
     (!is_attempt_lost(upstream, operation).await).then(outcome_unknown)
 }
 
-/// The error for a client whose call has got no response from Spark. `record` is the statement of the call, if any.
+/// Returns the client's error for a call that Spark has not answered. `record` is the call's statement, if any.
 ///
-/// Clients retry after UNAVAILABLE, and after no other code. But tonic reports most broken connections as UNKNOWN.
+/// Tonic can report a broken connection as UNKNOWN. PySpark does not retry that code, but it retries UNAVAILABLE.
 pub(super) fn unanswered(failure: Failure, record: Option<&StatementRecord>) -> Failure {
     let may_have_run =
         |it: &StatementRecord| it.started_at_ms > 0 && (!it.waits_again || it.is_in_doubt());

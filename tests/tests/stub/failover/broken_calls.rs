@@ -1,4 +1,4 @@
-//! What a Spark Connect client hears if the connection to Spark breaks before Spark's first response.
+//! Tests the error that a Spark Connect client gets if the connection to Spark breaks before Spark's first response.
 
 use std::net::SocketAddr;
 
@@ -15,7 +15,7 @@ use tonic::transport::Endpoint;
 
 use crate::support::sql_request;
 
-/// A request that names this table breaks its connection.
+/// The proxy closes a connection when a request contains this table name.
 const TABLE: &str = "unanswered";
 
 /// Forwards a connection to Spark, until a request names [`TABLE`].

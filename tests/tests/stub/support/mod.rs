@@ -97,7 +97,7 @@ pub(crate) fn execute_request(session: &str, operation: &str) -> ExecutePlanRequ
     sql_request(session, operation, "SELECT 1")
 }
 
-/// Like [`execute_request`], for any SQL text.
+/// Builds a reattachable request that runs this SQL text.
 pub(crate) fn sql_request(session: &str, operation: &str, text: &str) -> ExecutePlanRequest {
     let sql = Sql {
         query: text.to_owned(),
