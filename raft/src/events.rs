@@ -42,7 +42,7 @@ pub enum EventsError {
 #[derive(Debug, Clone)]
 pub struct EventPage {
     /// The events, in the order of the log.
-    pub events: Vec<Arc<Event>>,
+    pub events: Vec<Event>,
     /// The position from which to read the next page.
     pub reached: Position,
 }
@@ -58,13 +58,20 @@ pub(crate) struct EventLog {
 
 #[derive(Debug)]
 struct EventBuffer {
-    events: VecDeque<Arc<Event>>,
+    events: VecDeque<EncodedEvent>,
     bytes: usize,
     /// `events` contains all events after this position.
     oldest: Position,
     /// Index of the last log entry that this node has applied. Readers that hold the lock use this index instead of
     /// `EventLog::reached`, because this index is consistent with `events`.
     applied: u64,
+}
+
+/// An event in Protobuf's encoding. Decoded events would need several times the memory that [`MAX_EVENT_BYTES`] allows.
+#[derive(Debug)]
+struct EncodedEvent {
+    position: Position,
+    bytes: Box<[u8]>,
 }
 
 impl EventLog {
@@ -86,8 +93,10 @@ impl EventLog {
         {
             let mut buffer = self.buffer.lock();
             for event in events {
-                buffer.bytes += event.encoded_len();
-                buffer.events.push_back(Arc::new(event));
+                let (position, bytes) = (position(&event), event.encode_to_vec().into());
+                let encoded = EncodedEvent { position, bytes };
+                buffer.bytes += encoded.bytes.len();
+                buffer.events.push_back(encoded);
             }
             buffer.applied = applied;
             buffer.drop_oldest(self.max_events);
@@ -117,8 +126,8 @@ impl EventBuffer {
             let Some(oldest) = self.events.pop_front() else {
                 return;
             };
-            self.bytes = self.bytes.saturating_sub(oldest.encoded_len());
-            self.oldest = position(&oldest);
+            self.bytes = self.bytes.saturating_sub(oldest.bytes.len());
+            self.oldest = oldest.position;
         }
     }
 }
@@ -140,9 +149,11 @@ impl Events {
             return Err(EventsError::Ahead { applied });
         }
         let kept = &buffer.events;
-        let from = kept.partition_point(|event| order(position(event)) <= order(after));
+        let from = kept.partition_point(|event| order(event.position) <= order(after));
         let left = kept.len().saturating_sub(from);
-        let events: Vec<_> = kept.range(from..).take(max_events).cloned().collect();
+        let page = kept.range(from..).take(max_events);
+        // Decoding cannot fail, because `publish` has encoded these bytes.
+        let events: Vec<_> = page.flat_map(|it| Event::decode(&*it.bytes)).collect();
         let reached = match events.last() {
             Some(last) if events.len() < left => position(last),
             Some(_) | None => end_of_entry(buffer.applied),
@@ -187,6 +198,8 @@ fn end_of_entry(index: u64) -> Position {
 mod tests {
     use std::time::Duration;
 
+    use libra_proto::events::PoolRemoved;
+    use libra_proto::events::event::Kind;
     use tokio::time::timeout;
 
     use super::*;
@@ -267,14 +280,25 @@ mod tests {
     }
 
     #[test]
+    fn an_event_is_read_as_it_was_published() {
+        let (log, events) = log(9);
+        let published = vec![Event {
+            at_ms: 7,
+            user: "alice".to_owned(),
+            kind: Some(Kind::PoolRemoved(PoolRemoved { name: "bi".into() })),
+            ..event(11, 0)
+        }];
+        log.publish(published.clone(), 11);
+        assert_eq!(events.after(events.oldest(), 9).unwrap().events, published);
+    }
+
+    #[test]
     fn bytes_are_bounded_too() {
         let (log, events) = log(usize::MAX);
         let large = |index| Event {
-            kind: Some(libra_proto::events::event::Kind::PoolRemoved(
-                libra_proto::events::PoolRemoved {
-                    name: "p".repeat(MAX_EVENT_BYTES / 3),
-                },
-            )),
+            kind: Some(Kind::PoolRemoved(PoolRemoved {
+                name: "p".repeat(MAX_EVENT_BYTES / 3),
+            })),
             ..event(index, 0)
         };
         for index in 11..16 {

@@ -77,7 +77,7 @@ pub struct EventReader {
     /// The stream ends when it has reached this position. `None` = never.
     end: Option<Position>,
     filter: WatchEventsRequest,
-    unread: VecDeque<Arc<Event>>,
+    unread: VecDeque<Event>,
     heartbeat_at: Instant,
     _held: Held,
 }
