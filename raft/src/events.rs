@@ -67,7 +67,7 @@ struct EventBuffer {
     applied: u64,
 }
 
-/// An event in Protobuf's encoding. Decoded events would need several times the memory that [`MAX_EVENT_BYTES`] allows.
+/// An event in Protobuf's encoding. A decoded event needs more memory than [`MAX_EVENT_BYTES`] counts for it.
 #[derive(Debug)]
 struct EncodedEvent {
     position: Position,
