@@ -67,11 +67,12 @@ struct EventBuffer {
     applied: u64,
 }
 
-/// An event in Protobuf's encoding. A decoded event needs more memory than [`MAX_EVENT_BYTES`] counts for it.
-#[derive(Debug)]
+/// The buffer stores events as Protobuf bytes, because [`MAX_EVENT_BYTES`] limits their encoded size. Decoded events
+/// are larger.
+#[derive(Debug, Clone)]
 struct EncodedEvent {
     position: Position,
-    bytes: Box<[u8]>,
+    bytes: Arc<[u8]>,
 }
 
 impl EventLog {
@@ -151,13 +152,15 @@ impl Events {
         let kept = &buffer.events;
         let from = kept.partition_point(|event| order(event.position) <= order(after));
         let left = kept.len().saturating_sub(from);
-        let page = kept.range(from..).take(max_events);
-        // Decoding cannot fail, because `publish` has encoded these bytes.
-        let events: Vec<_> = page.flat_map(|it| Event::decode(&*it.bytes)).collect();
-        let reached = match events.last() {
-            Some(last) if events.len() < left => position(last),
+        let page: Vec<_> = kept.range(from..).take(max_events).cloned().collect();
+        let reached = match page.last() {
+            Some(last) if page.len() < left => last.position,
             Some(_) | None => end_of_entry(buffer.applied),
         };
+        // Decoding must not delay `publish`. It cannot fail, because `publish` has encoded these bytes.
+        drop(buffer);
+        let decode = |event: &EncodedEvent| Event::decode(&*event.bytes);
+        let events = page.iter().flat_map(decode).collect();
         Ok(EventPage { events, reached })
     }
 
