@@ -6,6 +6,7 @@
 #
 # With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
 # release. Packages and classes are named below org.libra.spark: `compat`, `rights.GrantsTest`. Default: all.
+# With --lake as the first argument, it runs the tests that need Delta Lake and Iceberg, which are for Spark 4.1.
 # Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
 # With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. RightsClockTest judges time only with `long`.
 #
@@ -13,6 +14,11 @@
 set -eu
 
 here="$(cd "$(dirname "$0")" && pwd)"
+tags=--exclude-tag=lake lake=
+if [ "${1:-}" = --lake ]; then
+  tags=--include-tag=lake lake=":${LIBRA_TEST_LAKE:?--lake needs the variables that tests/lake.sh prints}"
+  shift
+fi
 case "${1:-}" in
   [0-9]*)
     releases="$(awk -v version="$1" '$1 "" == version { print $2, $3 }' "$here/spark-versions")"
@@ -54,6 +60,6 @@ opened="$(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' java.lang java.lang.
 memory="-Xms1g -XX:MetaspaceSize=256m -XX:ReservedCodeCacheSize=240m"
 # shellcheck disable=SC2086  # several options
 "${bin}java" -XX:TieredStopAtLevel=1 -XX:+UseSerialGC $memory $opened -Dlibra.examples="$here/../../proto/plugin" \
-  -cp "$here/src/test/resources:$class_path" org.junit.platform.console.ConsoleLauncher \
-  execute ${selected:---select-package org.libra.spark} --fail-if-no-tests --details summary --disable-banner
+  -cp "$here/src/test/resources:$class_path$lake" org.junit.platform.console.ConsoleLauncher \
+  execute ${selected:---select-package org.libra.spark} $tags --fail-if-no-tests --details summary --disable-banner
 [ -n "${LIBRA_TEST_LAKE:-}" ] || echo "Not checked without tests/lake.sh: the commands of Delta Lake and Iceberg, in CommandRightsTest"

@@ -57,7 +57,11 @@ final class ServerWithRights implements AutoCloseable {
   }
 
   ServerWithRights(Path warehouse) {
-    first = LocalSpark.start(warehouse).session();
+    this(warehouse, Map.of());
+  }
+
+  ServerWithRights(Path warehouse, Map<String, String> settings) {
+    first = LocalSpark.start(warehouse, settings).session();
     LibraExtensions.install();
     push();
   }

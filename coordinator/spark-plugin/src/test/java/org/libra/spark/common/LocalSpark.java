@@ -1,6 +1,7 @@
 package org.libra.spark.common;
 
 import java.nio.file.Path;
+import java.util.Map;
 import org.apache.spark.sql.catalyst.CurrentUserContext;
 import org.apache.spark.sql.catalyst.parser.ParseException;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -11,9 +12,15 @@ import org.apache.spark.sql.execution.CommandExecutionMode;
 public record LocalSpark(SparkSession session) {
   /** Starts Spark with an empty catalog in memory. */
   public static LocalSpark start(Path warehouse) {
+    return start(warehouse, Map.of());
+  }
+
+  /** Starts Spark with more settings, such as catalogs and extensions. */
+  public static LocalSpark start(Path warehouse, Map<String, String> settings) {
     // With a class loader for each session, Spark would compile the same code again for each.
-    return new LocalSpark(
-        builder(warehouse).config("spark.sql.artifact.isolation.enabled", "false").getOrCreate());
+    var builder = builder(warehouse).config("spark.sql.artifact.isolation.enabled", "false");
+    settings.forEach(builder::config);
+    return new LocalSpark(builder.getOrCreate());
   }
 
   /** Returns the settings of a small Spark that listens only on this machine. */
