@@ -33,7 +33,8 @@ class LibraInterceptorTest {
     // The rules are put into the server's first session.
     SparkSession.clearDefaultSession();
     assertEquals(List.of("Spark runs it"), execute());
-    Grants.update(new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), null));
+    Grants.update(
+        new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), null, List.of()));
     assertEquals(List.of("Libra's rules are not in Spark yet"), execute());
   }
 

@@ -97,7 +97,8 @@ class RequireLiveCallerTest {
 
   @Test
   void anUnknownPoolIsRefusedThoughItsFirstRequestStillRuns() {
-    Grants.update(new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), null));
+    Grants.update(
+        new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), null, List.of()));
     String outcome =
         as(
             "ann",

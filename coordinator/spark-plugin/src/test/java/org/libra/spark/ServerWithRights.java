@@ -95,7 +95,8 @@ final class ServerWithRights implements AutoCloseable {
             expression,
             List.of("everyone"),
             List.of(),
-            "admin"));
+            "admin",
+            ""));
     push();
   }
 
@@ -113,7 +114,8 @@ final class ServerWithRights implements AutoCloseable {
 
   private void push() {
     var admin = new PoolsAndRightsUpdate.User("admin", List.of(), true, false);
-    Grants.update(new PoolsAndRightsUpdate.Rights(mode, grants, List.of(admin), policies, null));
+    Grants.update(
+        new PoolsAndRightsUpdate.Rights(mode, grants, List.of(admin), policies, null, List.of()));
   }
 
   @Override

@@ -63,6 +63,7 @@ record GrantChange(
             users,
             rights.isEmpty(),
             CatalogLookupResult.lookUp(object, session).toMessage(),
+            null,
             null);
     return GrantRequest.execute(request, "SHOW GRANTS");
   }

@@ -126,7 +126,8 @@ public final class PolicyStatements extends StatementParser {
     String expression = kind == Policy.Kind.HIDE_COLUMNS ? "" : enclosed;
     return change(
         replaces ? "REPLACE" : "CREATE",
-        new Policy(table, name, kind, columns, expression, to, except, Caller.current().name()));
+        new Policy(
+            table, name, kind, columns, expression, to, except, Caller.current().name(), ""));
   }
 
   private LogicalPlan drop() {
@@ -149,7 +150,8 @@ public final class PolicyStatements extends StatementParser {
             "",
             List.of(),
             List.of(),
-            Caller.current().name()));
+            Caller.current().name(),
+            ""));
   }
 
   private LogicalPlan change(String action, Policy policy) {
@@ -169,7 +171,8 @@ public final class PolicyStatements extends StatementParser {
                   usersByKeyword,
                   false,
                   CatalogLookupResult.lookUp(policy.table(), session).toMessage(),
-                  new GrantMessages.PolicyChange(action, policy.toMessage()));
+                  new GrantMessages.PolicyChange(action, policy.toMessage()),
+                  null);
           return GrantRequest.execute(request, "SHOW POLICIES");
         });
   }

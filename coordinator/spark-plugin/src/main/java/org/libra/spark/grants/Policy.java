@@ -12,6 +12,7 @@ import org.libra.spark.protocol.GrantMessages;
  * @param to the principals that it binds, as in {@link Caller#principals}
  * @param author the user whose rights apply to the tables in the expression; empty for a policy of
  *     Ranger, which may read all tables
+ * @param bindings see {@link GrantMessages.Policy#bindings}
  */
 public record Policy(
     Securable table,
@@ -21,7 +22,8 @@ public record Policy(
     String expression,
     List<String> to,
     List<String> except,
-    String author) {
+    String author,
+    String bindings) {
 
   public enum Kind {
     ROW_FILTER,
@@ -40,12 +42,13 @@ public record Policy(
         message.expression(),
         message.to(),
         message.except(),
-        message.author());
+        message.author(),
+        message.bindings());
   }
 
   public GrantMessages.Policy toMessage() {
     return new GrantMessages.Policy(
-        table.name(), name, kind.name(), columns, expression, to, except, author);
+        table.name(), name, kind.name(), columns, expression, to, except, author, bindings);
   }
 
   /** Returns whether TO names this user, and EXCEPT does not. Owners are exempt all the same. */

@@ -148,6 +148,7 @@ public final class Ranger {
         isUnsupported ? "Libra cannot evaluate its conditions or ${{…}} expressions" : expression,
         List.of(),
         List.of(),
+        "",
         "");
   }
 

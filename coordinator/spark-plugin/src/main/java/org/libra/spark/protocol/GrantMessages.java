@@ -24,6 +24,9 @@ public final class GrantMessages {
    * @param kind {@code ROW_FILTER}, {@code COLUMN_MASK} or {@code HIDE_COLUMNS}
    * @param expression the SQL text of a filter or mask
    * @param to whom it binds, in the form of {@link Grant#grantee}
+   * @param bindings what the names in the expression meant when the policy was created.
+   *     Coordinators store this text, of at most 64 KiB, and do not read it. Empty for a policy of
+   *     an older release
    */
   public record Policy(
       List<String> table,
@@ -33,7 +36,8 @@ public final class GrantMessages {
       String expression,
       List<String> to,
       List<String> except,
-      String author) {}
+      String author,
+      String bindings) {}
 
   /**
    * A statement about a policy.
@@ -43,12 +47,23 @@ public final class GrantMessages {
   public record PolicyChange(String action, Policy policy) {}
 
   /**
-   * A GRANT, a REVOKE or a change of a policy that waits until Libra has committed it.
+   * The owner of an object whose catalog stores no owners.
+   *
+   * @param kind {@code TABLE} or {@code SCHEMA}
+   * @param name the parts of the canonical name
+   * @param owner in a {@link Request}, empty removes the record, and all records below a schema
+   * @param objectId tells the object from a later one of the same name; may be empty
+   */
+  public record Ownership(String kind, List<String> name, String owner, String objectId) {}
+
+  /**
+   * A GRANT, a REVOKE or a change of a policy or owner that waits until Libra has committed it.
    *
    * @param user the user who runs the statement
    * @param granteesMarkedAsUser the grantees preceded by the keyword {@code USER}
    * @param all whether the statement says {@code ALL} in place of the rights
-   * @param policy null for a GRANT or REVOKE
+   * @param policy null unless a policy changes
+   * @param ownership null unless an ownership record changes
    */
   public record Request(
       String id,
@@ -58,7 +73,8 @@ public final class GrantMessages {
       @JsonProperty("users") List<String> granteesMarkedAsUser,
       boolean all,
       ObjectInfo object,
-      @MayBeAbsent PolicyChange policy) {}
+      @MayBeAbsent PolicyChange policy,
+      @MayBeAbsent Ownership ownership) {}
 
   /**
    * Libra's answer to a {@link Request}.
@@ -80,8 +96,9 @@ public final class GrantMessages {
    *
    * @param exists false only if the catalog says that there is no such object
    * @param owners one {@code OWN} grant for the object's owner, and one for its schema's owner
+   * @param name the canonical name: in lower case where the catalog ignores case, otherwise exact
    */
-  public record ObjectInfo(boolean exists, List<Grant> owners) {}
+  public record ObjectInfo(boolean exists, List<Grant> owners, List<String> name) {}
 
   /**
    * The schemas, tables and views of one owner.

@@ -31,15 +31,18 @@ public record PoolsAndRightsUpdate(String revision, List<Pool> pools, Rights rig
    *
    * @param mode {@code OFF}, {@code REPORT} or {@code ON}
    * @param ranger null unless Ranger decides on the rights on tables
+   * @param owners the ownership records, in every mode
    */
   public record Rights(
       String mode,
       List<GrantMessages.Grant> grants,
       List<User> users,
       List<GrantMessages.Policy> policies,
-      @MayBeAbsent RangerCopy ranger) {
+      @MayBeAbsent RangerCopy ranger,
+      List<GrantMessages.Ownership> owners) {
     /** The initial state, until a coordinator pushes grants: rights are not checked. */
-    public static final Rights OFF = new Rights("OFF", List.of(), List.of(), List.of(), null);
+    public static final Rights OFF =
+        new Rights("OFF", List.of(), List.of(), List.of(), null, List.of());
   }
 
   /**

@@ -28,23 +28,24 @@ import org.libra.spark.protocol.GrantMessages;
  *
  * @param exists false only if the catalog says that there is no such object
  * @param owners the owners of the object and of its schema. Each is given as an {@code OWN} grant
+ * @param name the canonical name of the object
  */
-public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
+public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners, List<String> name) {
 
   public static CatalogLookupResult lookUp(Securable object, SparkSession session) {
     if (object.kind() == Securable.Kind.PATH || object.kind() == Securable.Kind.CODE) {
-      return new CatalogLookupResult(true, List.of());
+      return new CatalogLookupResult(true, List.of(), object.name());
     }
     List<String> name = object.name();
     if (!session.sessionState().catalogManager().isCatalogRegistered(name.get(0))) {
-      return new CatalogLookupResult(false, List.of());
+      return new CatalogLookupResult(false, List.of(), object.name());
     }
     CatalogPlugin catalog = Catalogs.get(name.get(0), session);
     boolean isTable = object.kind() == Securable.Kind.TABLE;
     Securable schema = isTable ? object.parent() : object;
     String[] namespace = Catalogs.namespace(schema.name());
     if (name.get(0).equals(Catalogs.SESSION_CATALOG) && namespace.length > 1) {
-      return new CatalogLookupResult(false, List.of());
+      return new CatalogLookupResult(false, List.of(), object.name());
     }
     List<Grants.Grant> owners = new ArrayList<>();
     boolean exists = true;
@@ -60,7 +61,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
     if (namespace.length > 0) {
       addOwner(RecordSchemaOwner.ownerOf(schema, session), schema, owners);
     }
-    return new CatalogLookupResult(exists, owners);
+    return new CatalogLookupResult(exists, owners, name);
   }
 
   /**
@@ -138,6 +139,6 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners) {
 
   public GrantMessages.ObjectInfo toMessage() {
     return new GrantMessages.ObjectInfo(
-        exists, owners.stream().map(Grants.Grant::toMessage).toList());
+        exists, owners.stream().map(Grants.Grant::toMessage).toList(), name);
   }
 }

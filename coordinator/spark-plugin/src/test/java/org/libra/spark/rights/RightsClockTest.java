@@ -119,7 +119,7 @@ class RightsClockTest {
               List.of("spark_catalog", "default", table),
               i < 2 ? "bob" : "user" + i % 10));
     }
-    return new PoolsAndRightsUpdate.Rights("ON", grants, List.of(), List.of(), null);
+    return new PoolsAndRightsUpdate.Rights("ON", grants, List.of(), List.of(), null, List.of());
   }
 
   private SparkSession start(Path folder) {
