@@ -49,6 +49,7 @@ import org.libra.spark.views.MetricViews;
 import org.libra.spark.writes.GuardWrites;
 import org.libra.spark.writes.RecordVisibleChanges;
 import org.libra.spark.writes.RegisterCancellableWrites;
+import org.libra.spark.writes.VerifyExecutedWrites;
 import scala.Option;
 
 /** Installs the plug-in's analyzer rules, listeners and static settings in Spark. */
@@ -183,6 +184,8 @@ final class LibraExtensions {
    */
   private static void shareTables(Hooks hooks) {
     hooks.extensions().injectPlannerStrategy(session -> new IcebergCommits());
+    hooks.checkExecutedPlan(VerifyExecutedWrites::check);
+    hooks.checkAdaptivePlan(VerifyExecutedWrites::check);
     hooks.beforeExecution(RecordUserInTableFormats::new);
     hooks.beforeExecution(KeepOwnerOnReplace::new);
     hooks.beforeExecution(RefuseHiddenWrites::new);

@@ -6,13 +6,13 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
-import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.SqlTokens;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.rights.RightsCheck;
@@ -34,34 +34,33 @@ public final class GrantStatements extends StatementParser {
       "GRANT right ON object TO name, REVOKE right ON object FROM name, SHOW GRANTS [FOR USER name]"
           + " [ON object], ALTER TABLE object OWNER TO name, or REASSIGN OWNED BY name TO name";
 
-  private static final String NAME_PART = "(?:`(?:[^`]|``)*+`|[\\p{L}\\p{N}_]++)";
+  private GrantStatements(SqlTokens sql, SparkSession session) {
+    super(sql, SYNTAX, session);
+  }
 
-  /** Matches the whole name, so that {@code RENAME COLUMN owner TO x} is left to Spark. */
-  private static final String OWNER_TO =
-      String.join(
-          BETWEEN,
-          "ALTER\\b",
-          "(?:TABLE|VIEW|SCHEMA|DATABASE|NAMESPACE)\\b",
-          NAME_PART,
-          "(?:\\.",
-          NAME_PART,
-          ")*+(?:SET\\b)?",
-          "OWNER\\b",
-          "TO");
+  static boolean isOwn(SqlTokens sql) {
+    return sql.text(0).matches("(?i)GRANT|REVOKE|REASSIGN")
+        || sql.hasWords(0, "SHOW", "GRANTS")
+        || changesOwner(sql);
+  }
 
-  static final Pattern FIRST_WORDS =
-      Pattern.compile(
-          BETWEEN + "(?:GRANT|REVOKE|REASSIGN|SHOW\\s+GRANTS|" + OWNER_TO + ")\\b",
-          Pattern.CASE_INSENSITIVE);
-
-  private GrantStatements(String text, SparkSession session) {
-    super(text, SYNTAX, session);
+  /** Reads the whole name, so that {@code RENAME COLUMN owner TO x} is left to Spark. */
+  private static boolean changesOwner(SqlTokens sql) {
+    if (!sql.hasWords(0, "ALTER")
+        || !sql.text(1).matches("(?i)TABLE|VIEW|SCHEMA|DATABASE|NAMESPACE")) {
+      return false;
+    }
+    int next = 3;
+    while (sql.text(next).startsWith(".")) {
+      next += sql.hasWords(next, ".") ? 2 : 1;
+    }
+    return sql.hasWords(next, "OWNER", "TO") || sql.hasWords(next, "SET", "OWNER", "TO");
   }
 
   /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
   public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
     return OwnStatements.addTo(
-        parser, FIRST_WORDS, text -> new GrantStatements(text, session).parse());
+        parser, GrantStatements::isOwn, sql -> new GrantStatements(sql, session).parse());
   }
 
   private LogicalPlan parse() {

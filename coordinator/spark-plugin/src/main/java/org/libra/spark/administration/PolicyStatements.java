@@ -6,8 +6,6 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Set;
 import java.util.UUID;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
@@ -15,6 +13,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.SqlTokens;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
@@ -43,50 +42,26 @@ public final class PolicyStatements extends StatementParser {
           + " USING (value) | HIDE COLUMNS (columns)} [TO names] [EXCEPT names], DROP POLICY [IF"
           + " EXISTS] name ON TABLE table, or SHOW POLICIES [ON TABLE table] [FOR USER name]";
 
-  private static final Pattern FIRST_WORDS =
-      Pattern.compile(
-          "~(?:CREATE\\b~(?:OR\\b~REPLACE\\b~)?POLICY|DROP\\b~POLICY|SHOW\\b~POLICIES)\\b"
-              .replace("~", BETWEEN),
-          Pattern.CASE_INSENSITIVE);
-
-  /** Matches a parenthesis, or a part of Spark SQL in which parentheses do not count. */
-  private static final Pattern PARENTHESIS_OR_QUOTED =
-      Pattern.compile(
-          "(?s)[()]|\\b[rR]'[^']*+'|\\b[rR]\"[^\"]*+\"|'(?:[^'\\\\]++|\\\\.)*+'"
-              + "|\"(?:[^\"\\\\]++|\\\\.)*+\"|`[^`]*+`|--[^\\n]*+|/\\*.*?\\*/");
-
   private static final List<String> COLUMNS =
       List.of("Table", "Policy", "Kind", "Columns", "Expression", "To", "Except", "Author");
 
-  /** The text inside the statement's parentheses, which Spark's parser reads. */
-  private final String enclosed;
-
   private final List<String> usersByKeyword = new ArrayList<>();
 
-  private PolicyStatements(String outside, String enclosed, SparkSession session) {
-    super(outside, SYNTAX, session);
-    this.enclosed = enclosed;
+  private PolicyStatements(SqlTokens sql, SparkSession session) {
+    super(sql, SYNTAX, session);
   }
 
   /** Returns a parser that knows these statements, and leaves all others to {@code parser}. */
   public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
-    return OwnStatements.addTo(parser, FIRST_WORDS, text -> of(text, session).parse());
+    return OwnStatements.addTo(
+        parser, PolicyStatements::isOwn, sql -> new PolicyStatements(sql, session).parse());
   }
 
-  /** Takes the text out of the first pair of parentheses. */
-  private static PolicyStatements of(String text, SparkSession session) {
-    Matcher part = PARENTHESIS_OR_QUOTED.matcher(text);
-    int start = 0;
-    int depth = 0;
-    while (part.find()) {
-      if (part.group().equals("(") && depth++ == 0) {
-        start = part.end();
-      } else if (part.group().equals(")") && --depth == 0) {
-        String outside = text.substring(0, start) + text.substring(part.start());
-        return new PolicyStatements(outside, text.substring(start, part.start()).strip(), session);
-      }
-    }
-    return new PolicyStatements(text, "", session);
+  static boolean isOwn(SqlTokens sql) {
+    return sql.hasWords(0, "CREATE", "POLICY")
+        || sql.hasWords(0, "CREATE", "OR", "REPLACE", "POLICY")
+        || sql.hasWords(0, "DROP", "POLICY")
+        || sql.hasWords(0, "SHOW", "POLICIES");
   }
 
   private LogicalPlan parse() {
@@ -116,14 +91,12 @@ public final class PolicyStatements extends StatementParser {
       expect("HIDE");
       expect("COLUMNS");
       kind = Policy.Kind.HIDE_COLUMNS;
-      columns = new PolicyStatements(enclosed, "", session).columns();
+      columns = new PolicyStatements(new SqlTokens(enclosed()), session).columns();
     }
-    expect("(");
-    expect(")");
+    String expression = kind == Policy.Kind.HIDE_COLUMNS ? "" : enclosed();
     List<String> to = skip("TO") ? principals() : List.of("everyone");
     List<String> except = skip("EXCEPT") ? principals() : List.of();
     expectEnd();
-    String expression = kind == Policy.Kind.HIDE_COLUMNS ? "" : enclosed;
     return change(
         replaces ? "REPLACE" : "CREATE",
         new Policy(

@@ -3,43 +3,87 @@ package org.libra.spark.administration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
+import java.util.Set;
+import org.apache.spark.sql.catalyst.parser.ParserUtils;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.SqlTokens;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.rights.ObjectNames;
 
 /** The tokens of one of Libra's own statements, and the parts that these statements share. */
 abstract class StatementParser {
-  /** Matches white space and comments. */
-  static final String BETWEEN = "(?:\\s++|/\\*(?s:.*?)\\*/|--[^\\n]*+(?:\\n|$))*+";
+  private static final Set<String> QUOTED =
+      Set.of("BACKQUOTED_IDENTIFIER", "STRING_LITERAL", "DOUBLEQUOTED_STRING");
+  private static final Set<String> PUNCTUATION =
+      Set.of("COMMA", "SEMICOLON", "LEFT_PAREN", "RIGHT_PAREN");
 
-  /** Matches one token: a name in backquotes, a quoted text, a word, or a punctuation mark. */
-  private static final Pattern TOKEN =
-      Pattern.compile(
-          BETWEEN + "(`(?:[^`]|``)*+`|'[^']*+'|\"[^\"]*+\"|[^\\s,.;()`'\"]++|[,.;()])" + BETWEEN);
+  /** What is left of an unclosed quote, and the ends of a hint. */
+  private static final Set<String> STRAY = Set.of("'", "\"", "`", "/*+", "*/");
 
   final SparkSession session;
   private final String syntax;
   private final List<String> tokens = new ArrayList<>();
 
-  /** Splits the text. Error messages show {@code syntax} as what is allowed. */
-  StatementParser(String text, String syntax, SparkSession session) {
+  /**
+   * Splits the statement. All text inside a pair of parentheses becomes one token.
+   *
+   * @param syntax what error messages show as allowed
+   */
+  StatementParser(SqlTokens sql, String syntax, SparkSession session) {
     this.session = session;
     this.syntax = syntax;
-    Matcher token = TOKEN.matcher(text);
-    int end = 0;
-    while (end < text.length() && token.find(end) && token.start() == end) {
-      tokens.add(token.group(1));
-      end = token.end();
+    if (sql.hasUnclosedComment()) {
+      throw wrong("the end inside a comment");
     }
-    if (end < text.length()) {
-      throw wrong(text.substring(end));
+    for (int i = 0; sql.has(i); i++) {
+      if (STRAY.contains(sql.text(i)) || sql.type(i).contains("DOLLAR_QUOTED")) {
+        throw wrong(sql.text(i) + sql.after(i));
+      } else if (sql.type(i).equals("LEFT_PAREN")) {
+        int end = closingParenthesis(sql, i);
+        tokens.addAll(List.of("(", sql.between(i, end).strip(), ")"));
+        i = end;
+      } else if (isPartOfWord(sql, i)) {
+        // For Spark, a name such as group:data-eng is several tokens, and .2024 is one.
+        StringBuilder word = new StringBuilder(sql.text(i));
+        while (sql.touchesNext(i) && isPartOfWord(sql, i + 1)) {
+          word.append(sql.text(++i));
+        }
+        tokens.addAll(List.of(word.toString().split("(?=[.])|(?<=[.])")));
+      } else {
+        tokens.add(sql.text(i));
+      }
     }
     while (!tokens.isEmpty() && tokens.get(tokens.size() - 1).equals(";")) {
       tokens.remove(tokens.size() - 1);
     }
+  }
+
+  private static boolean isPartOfWord(SqlTokens sql, int index) {
+    return !QUOTED.contains(sql.type(index))
+        && !PUNCTUATION.contains(sql.type(index))
+        && !STRAY.contains(sql.text(index))
+        && !sql.type(index).contains("DOLLAR_QUOTED");
+  }
+
+  private int closingParenthesis(SqlTokens sql, int opening) {
+    int depth = 0;
+    for (int i = opening; sql.has(i); i++) {
+      if (sql.type(i).equals("LEFT_PAREN")) {
+        depth++;
+      } else if (sql.type(i).equals("RIGHT_PAREN") && --depth == 0) {
+        return i;
+      }
+    }
+    throw wrong("the end in place of )");
+  }
+
+  /** Returns the text inside the pair of parentheses that comes next. */
+  final String enclosed() {
+    expect("(");
+    String text = next();
+    expect(")");
+    return text;
   }
 
   final Securable object() {
@@ -50,10 +94,7 @@ abstract class StatementParser {
       case "SCHEMA", "DATABASE", "NAMESPACE" -> names.schema(name(next()));
       case "TABLE", "VIEW" -> names.table(name(next()));
       case "PATH" -> Securable.path(unquoted(next()));
-      default ->
-          word.startsWith("'") || word.startsWith("\"")
-              ? Securable.path(unquoted(word))
-              : names.table(name(word));
+      default -> isString(word) ? Securable.path(unquoted(word)) : names.table(name(word));
     };
   }
 
@@ -118,12 +159,18 @@ abstract class StatementParser {
     }
   }
 
-  static String unquoted(String token) {
-    char first = token.charAt(0);
-    if (first != '`' && first != '\'' && first != '"') {
-      return token;
+  private static boolean isString(String token) {
+    return token.endsWith("'") || token.endsWith("\"");
+  }
+
+  /** Returns the name or text that a token stands for. Throws if it is a punctuation mark. */
+  final String unquoted(String token) {
+    if (token.matches("[,.;()]")) {
+      throw wrong(token + " in place of a name");
+    } else if (token.startsWith("`")) {
+      return token.substring(1, token.length() - 1).replace("``", "`");
     }
-    return token.substring(1, token.length() - 1).replace("``", "`");
+    return isString(token) ? ParserUtils.unescapeSQLString(token, false) : token;
   }
 
   final RuntimeException wrong(String found) {

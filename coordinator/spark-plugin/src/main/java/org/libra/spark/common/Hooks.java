@@ -8,9 +8,12 @@ import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ReturnAnswer;
+import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
+import org.libra.spark.compat.PrivateMembers;
 import scala.collection.immutable.Seq;
 import scala.runtime.BoxedUnit;
 
@@ -48,6 +51,41 @@ public record Hooks(SparkSessionExtensions extensions) {
   public void beforeExecution(Function<SparkSession, PlanRule> rule) {
     extensions.injectPlanNormalizationRule(
         session -> rule.apply((SparkSession) session).forSpark());
+  }
+
+  /**
+   * Shows the observer each physical plan after the last rule of any extension, before it runs.
+   *
+   * <p>A subquery is a plan of its own. With adaptive execution, the observer first sees a leaf
+   * {@code AdaptiveSparkPlanExec}, and then each stage just before that stage runs.
+   */
+  public void checkExecutedPlan(BiConsumer<SparkPlan, SparkSession> observer) {
+    // Spark applies these rules in reverse order, so the first one has the last word.
+    PrivateMembers.columnarRules(extensions)
+        .prepend(
+            session ->
+                new ColumnarRule() {
+                  @Override
+                  public Rule<SparkPlan> postColumnarTransitions() {
+                    return observing(observer, (SparkSession) session);
+                  }
+                });
+  }
+
+  /** Shows the observer each whole plan that adaptive execution makes, also between two stages. */
+  public void checkAdaptivePlan(BiConsumer<SparkPlan, SparkSession> observer) {
+    extensions.injectQueryStagePrepRule(session -> observing(observer, (SparkSession) session));
+  }
+
+  private static Rule<SparkPlan> observing(
+      BiConsumer<SparkPlan, SparkSession> observer, SparkSession session) {
+    return new Rule<>() {
+      @Override
+      public SparkPlan apply(SparkPlan plan) {
+        observer.accept(plan, session);
+        return plan;
+      }
+    };
   }
 
   /** Shows the observer each whole plan that Spark's physical planner gets. */

@@ -1,6 +1,6 @@
 package org.libra.spark.common;
 
-import java.util.regex.Pattern;
+import java.util.function.Predicate;
 import org.apache.spark.sql.catalyst.parser.ParseException;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -8,24 +8,25 @@ import org.libra.spark.compat.ForwardingProxy;
 
 /** Adds statements of the plug-in to Spark's SQL. */
 public final class OwnStatements {
-  /** Turns the text of a statement into its plan. */
+  /** Turns the tokens of a statement into its plan. */
   public interface Planner {
-    LogicalPlan plan(String text) throws Exception;
+    LogicalPlan plan(SqlTokens sql) throws Exception;
   }
 
   private OwnStatements() {}
 
-  /** Returns a parser that gives {@code planner} the texts that begin with {@code start}. */
-  public static ParserInterface addTo(ParserInterface parser, Pattern start, Planner planner) {
+  /** Returns a parser that gives {@code planner} the statements that {@code isOwn} accepts. */
+  public static ParserInterface addTo(
+      ParserInterface parser, Predicate<SqlTokens> isOwn, Planner planner) {
     return ForwardingProxy.create(
         parser,
         (method, arguments, other) -> {
           if (!method.getName().startsWith("parsePlan")) {
             return other.run();
           }
-          String text = (String) arguments[0];
+          SqlTokens sql = new SqlTokens((String) arguments[0]);
           try {
-            return start.matcher(text).lookingAt() ? planner.plan(text) : other.run();
+            return isOwn.test(sql) ? planner.plan(sql) : other.run();
           } catch (ParseException | RuntimeException error) {
             throw error;
           } catch (Exception error) {

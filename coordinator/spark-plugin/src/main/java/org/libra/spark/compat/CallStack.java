@@ -15,11 +15,20 @@ import org.apache.spark.sql.connect.execution.ExecuteThreadRunner;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.connect.service.SparkConnectAnalyzeHandler;
 import org.apache.spark.sql.execution.CacheManager;
+import org.apache.spark.sql.execution.PlanSubqueries;
 import org.apache.spark.sql.execution.QueryExecution;
+import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.UnionLoopExec;
+import org.apache.spark.sql.execution.adaptive.AdaptiveSparkPlanExec;
+import org.apache.spark.sql.execution.adaptive.InsertAdaptiveSparkPlan;
+import org.apache.spark.sql.execution.adaptive.QueryStageExec;
 import org.apache.spark.sql.execution.command.AnalyzeTablesCommand;
+import org.apache.spark.sql.execution.command.DataWritingCommandExec;
+import org.apache.spark.sql.execution.command.ExecutedCommandExec;
 import org.apache.spark.sql.execution.command.ExplainCommand;
 import org.apache.spark.sql.execution.datasources.ResolveSQLOnFile;
+import org.apache.spark.sql.execution.datasources.v2.V2CommandExec;
+import org.apache.spark.sql.execution.dynamicpruning.PlanDynamicPruningFilters;
 import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
 
 /**
@@ -29,6 +38,10 @@ import org.apache.spark.sql.execution.streaming.runtime.FileStreamSource;
 public final class CallStack {
   /** A Spark method to look for on the stack. A unit test checks that each such method exists. */
   record Frame(Class<?> type, String method) {
+    private boolean matches(StackWalker.StackFrame frame) {
+      return frame.getClassName().equals(type.getName()) && frame.getMethodName().equals(method);
+    }
+
     private boolean isOnStack() {
       return has(type.getName()::equals, (name, called) -> called.equals(method));
     }
@@ -51,6 +64,23 @@ public final class CallStack {
   static final Frame RECURSION = new Frame(UnionLoopExec.class, "doExecute");
   static final Frame RECACHE = new Frame(CacheManager.class, "recacheByCondition");
   static final Frame RECACHE_PLAN = new Frame(CacheManager.class, "recacheByPlan");
+
+  /** The methods below which Spark prepares a subquery, an inner stage or a nested query. */
+  static final Set<Frame> INNER_PLANS =
+      Set.of(
+          new Frame(AdaptiveSparkPlanExec.class, "newQueryStage"),
+          new Frame(DataWritingCommandExec.class, "sideEffectResult"),
+          new Frame(ExecutedCommandExec.class, "sideEffectResult"),
+          new Frame(InsertAdaptiveSparkPlan.class, "apply"),
+          new Frame(PlanDynamicPruningFilters.class, "apply"),
+          new Frame(PlanSubqueries.class, "apply"),
+          new Frame(QueryExecution.class, "optimizedPlan"),
+          new Frame(QueryExecution.class, "sparkPlan"),
+          new Frame(QueryExecution.class, "toRdd"),
+          new Frame(QueryStageExec.class, "materialize"),
+          new Frame(SparkPlan.class, "executeQuery"),
+          new Frame(V2CommandExec.class, "result"));
+
   static final String VIEW_RESOLUTION = "ViewResolution";
 
   /** Matches the classes that run nested statements, such as SQL scripts and procedures. */
@@ -115,6 +145,27 @@ public final class CallStack {
   public static boolean isPlanningTopLevelStatement() {
     return has(ExecuteThreadRunner.class.getName()::equals)
         && !has(type -> NESTING_CLASSES.matcher(type).find());
+  }
+
+  /**
+   * Returns whether the physical plan that this thread prepares is the root of its SQL execution.
+   * Spark does not pass that to a rule, and a mark on the plan is lost if an extension replaces it.
+   */
+  public static boolean isPreparingRootOfExecution() {
+    Predicate<StackWalker.StackFrame> beginsExecution =
+        frame ->
+            frame.getClassName().equals(SQL_EXECUTION)
+                && frame.getMethodName().startsWith("withNewExecutionId");
+    return StackWalker.getInstance()
+        .walk(
+            frames ->
+                frames
+                    .filter(
+                        beginsExecution.or(
+                            frame -> INNER_PLANS.stream().anyMatch(it -> it.matches(frame))))
+                    .findFirst()
+                    .filter(beginsExecution)
+                    .isPresent());
   }
 
   /** Returns whether Spark is building a relation of a request. SQL commands in it run then. */

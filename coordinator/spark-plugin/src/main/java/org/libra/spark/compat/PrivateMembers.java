@@ -11,6 +11,8 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedTableFunction;
 import org.apache.spark.internal.config.ConfigReader;
+import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.QualifiedTableName;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.catalog.VariableDefinition;
@@ -18,11 +20,14 @@ import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
+import org.apache.spark.sql.execution.ColumnarRule;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
 import org.sparkproject.guava.cache.Cache;
+import scala.Function1;
 import scala.collection.immutable.Seq;
+import scala.collection.mutable.Buffer;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -40,6 +45,12 @@ public final class PrivateMembers {
   /** Returns the folder that a streaming query writes files to, as the user has given it. */
   public static String folderOf(FileStreamSink sink) {
     return Reflection.read(sink, "path");
+  }
+
+  /** Returns the mutable list of columnar rules. Spark's API can only append to it. */
+  public static Buffer<Function1<SparkSession, ColumnarRule>> columnarRules(
+      SparkSessionExtensions extensions) {
+    return Reflection.read(extensions, "columnarRuleBuilders");
   }
 
   /** Returns the entries of Spark's cache. */

@@ -1,6 +1,7 @@
 package org.libra.spark.compat;
 
 import java.util.Set;
+import org.apache.spark.sql.execution.SparkPlan;
 
 /**
  * Names of Spark classes. They are strings because some of the classes may be missing from the
@@ -198,6 +199,12 @@ public final class SparkClasses {
     String name = type.getName();
     return name.startsWith("scala.")
         || (name.startsWith("org.apache.spark.") && !name.startsWith(TableFormats.DELTA));
+  }
+
+  /** Returns whether an operator is from Spark's own jar. Extensions also use Spark's packages. */
+  public static boolean isOperatorOfSpark(SparkPlan operator) {
+    return operator.getClass().getProtectionDomain() == SparkPlan.class.getProtectionDomain()
+        && isBuiltIn(operator.getClass());
   }
 
   /** Returns whether a node, expression, source or sink runs user code. */

@@ -1,19 +1,18 @@
 package org.libra.spark.formats;
 
+import java.util.Collections;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
 import java.util.UUID;
 import org.apache.spark.SparkException;
-import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTableWithFilters;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.plans.logical.TruncateTable;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.connector.write.Write;
 import org.apache.spark.sql.execution.SparkPlan;
 import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.cancel.CancellableWrite;
-import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.cancel.WriteGate;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
@@ -22,6 +21,7 @@ import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.TableFormats;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.TableSettings;
+import org.sparkproject.guava.collect.MapMaker;
 import scala.Option;
 import scala.Some;
 import scala.collection.immutable.Seq;
@@ -44,13 +44,18 @@ public final class IcebergCommits extends SparkStrategy {
           "org.apache.iceberg.exceptions.CommitFailedException",
           "org.apache.iceberg.exceptions.ValidationException");
 
+  /** The writes that this strategy has wrapped. Weak keys are compared by identity. */
+  private static final Set<Object> WRAPPED =
+      Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
+
+  /** Returns whether this write waits for its grant before it commits. */
+  public static boolean intercepts(Write write) {
+    return WRAPPED.contains(write);
+  }
+
   @Override
   public Seq<SparkPlan> apply(LogicalPlan plan) {
     List<SparkPlan> plans = List.of();
-    if (plan instanceof DeleteFromTableWithFilters || plan instanceof TruncateTable) {
-      // The optimizer has replaced a DELETE by one of whole files, whose commit has no hook.
-      VisibleChanges.beginChange();
-    }
     if (plan instanceof V2WriteCommand command
         && command.table() instanceof DataSourceV2Relation relation) {
       int field = plan.productElementNames().indexOf(WRITE_FIELD);
@@ -59,13 +64,9 @@ public final class IcebergCommits extends SparkStrategy {
       if (field >= 0
           && plan.productElement(field) instanceof Some<?> write
           && write.get().getClass().getName().startsWith(TableSettings.ICEBERG_PACKAGE)) {
-        plans =
-            List.of(
-                planLater(
-                    CaseClass.copy(
-                        plan,
-                        WRITE_FIELD,
-                        Option.apply(wrap(write.get(), write.get(), relation)))));
+        Object wrapped = wrap(write.get(), write.get(), relation);
+        WRAPPED.add(wrapped);
+        plans = List.of(planLater(CaseClass.copy(plan, WRITE_FIELD, Option.apply(wrapped))));
       }
     }
     return Plans.seq(plans);

@@ -4,7 +4,6 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
-import java.util.regex.Pattern;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.RowFactory;
@@ -32,7 +31,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * serve its rows. The columns are those of {@code java.sql.DatabaseMetaData}, in Hive's spelling.
  */
 public final class JdbcMetadata {
-  private static final String START = "SHOW JDBC METADATA ";
+  private static final String[] START = {"SHOW", "JDBC", "METADATA"};
 
   /** A column without a type is a string. */
   private static final Map<String, String> COLUMNS =
@@ -79,9 +78,9 @@ public final class JdbcMetadata {
   public static ParserInterface wrapParser(ParserInterface parser, SparkSession session) {
     return OwnStatements.addTo(
         parser,
-        Pattern.compile(START),
-        text ->
-            new JdbcMetadata(session, Json.read(text.substring(START.length()), Listing.class))
+        sql -> sql.hasWords(0, START),
+        sql ->
+            new JdbcMetadata(session, Json.read(sql.after(START.length - 1), Listing.class))
                 .plan());
   }
 

@@ -30,6 +30,7 @@ import org.apache.spark.sql.execution.command.CreateFunctionCommand;
 import org.apache.spark.sql.execution.command.CreateViewCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
+import org.libra.spark.common.SqlTokens;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.protocol.Json;
@@ -236,8 +237,9 @@ final class SessionCalls {
           || plan instanceof AddArchivesCommand) {
         noteAddedFiles();
       } else if (SparkClasses.isScriptOrExecuteImmediate(plan.nodeName())) {
-        GLOBAL_VIEW.matcher(sql).results().forEach(view -> globalViews.add(view.group(1)));
-        if (ADDS_FILES.matcher(sql).find()) {
+        String text = new SqlTokens(sql).withoutComments();
+        GLOBAL_VIEW.matcher(text).results().forEach(view -> globalViews.add(view.group(1)));
+        if (ADDS_FILES.matcher(text).find()) {
           noteAddedFiles();
         }
       }

@@ -220,6 +220,12 @@ public final class LockedCommand implements ExternalCommandRunner {
     WriteGate.awaitGrant(ClusterLock.inRegistry(locks), WriteGate.NO_RECEIPT);
   }
 
+  /** Tells readers that the running statement changes a folder outside of the commit protocol. */
+  public void changesFromNowOn(Path folder) {
+    runAfterStatement(
+        TableVersions.beginChange(Set.of(folder), session.sessionState().newHadoopConf()));
+  }
+
   /** Returns whether the statement creates a new table in this folder. */
   public boolean createsTableIn(Path folder) {
     return newFolders.contains(folder);

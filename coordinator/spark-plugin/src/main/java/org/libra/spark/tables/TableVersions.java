@@ -2,7 +2,6 @@ package org.libra.spark.tables;
 
 import com.google.common.cache.Cache;
 import com.google.common.cache.CacheBuilder;
-import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
@@ -137,29 +136,43 @@ public final class TableVersions {
    * Runs an action that changes files in these folders, and gives the affected tables new versions.
    */
   public static void runAndBumpVersions(Set<Path> folders, Configuration conf, Runnable change) {
-    LockRegistryClient.Lock announced = null;
+    Runnable end = beginChange(folders, conf);
     try {
-      LockRegistryClient registry = folders.isEmpty() ? null : LockRegistries.OF_PROCESS.forWrite();
-      if (registry != null) {
-        List<String> names = new ArrayList<>();
-        for (Path folder : folders) {
-          names.add(
-              Folders.nameInRegistry(
-                  folder.toUri().getScheme() == null
-                      ? folder.getFileSystem(conf).makeQualified(folder)
-                      : folder));
-        }
-        announced = registry.announceFolderChanges(names);
-        LockWaits.awaitCancellably(announced::awaitAcquired);
-      }
       change.run();
-    } catch (IOException error) {
-      throw Errors.throwUnchecked(error);
     } finally {
-      if (announced != null) {
-        announced.release();
-      }
-      CHANGES.incrementAndGet();
+      end.run();
     }
+  }
+
+  /** The first half of {@link #runAndBumpVersions}. Returns the action to run after the change. */
+  static Runnable beginChange(Set<Path> folders, Configuration conf) {
+    LockRegistryClient registry =
+        folders.isEmpty() ? null : Errors.orThrow(() -> LockRegistries.OF_PROCESS.forWrite());
+    if (registry == null) {
+      return CHANGES::incrementAndGet;
+    }
+    List<String> names = new ArrayList<>();
+    for (Path folder : folders) {
+      names.add(
+          Errors.orThrow(
+              () ->
+                  Folders.nameInRegistry(
+                      folder.toUri().getScheme() == null
+                          ? folder.getFileSystem(conf).makeQualified(folder)
+                          : folder)));
+    }
+    LockRegistryClient.Lock announced = Errors.orThrow(() -> registry.announceFolderChanges(names));
+    Runnable end =
+        () -> {
+          announced.release();
+          CHANGES.incrementAndGet();
+        };
+    try {
+      LockWaits.awaitCancellably(announced::awaitAcquired);
+    } catch (Exception error) {
+      end.run();
+      throw Errors.throwUnchecked(error);
+    }
+    return end;
   }
 }

@@ -15,6 +15,7 @@ import org.apache.spark.sql.catalyst.catalog.ExternalCatalogWithListener;
 import org.apache.spark.sql.catalyst.plans.logical.Call;
 import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.TruncateTable;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.classic.SparkSession;
@@ -136,6 +137,9 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
     String name = command.getClass().getSimpleName();
     if (isGuardedWrite(command)) {
       VisibleChanges.beginGuardedWrite();
+    } else if (command instanceof TruncateTable) {
+      // The table commits by itself, without a hook.
+      VisibleChanges.beginChange();
     } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)
         && !(command instanceof CreateDataSourceTableAsSelectCommand)) {
       VisibleChanges.beginCatalogCommand();
@@ -155,13 +159,21 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
     }
   }
 
+  /** Returns whether the command's changes may be left to hooks in its commit or in the catalog. */
+  static boolean reliesOnHooks(LogicalPlan command) {
+    return !changesNothing(command)
+        && (isGuardedWrite(command)
+            || SparkClasses.CREATE_TABLE_COMMANDS.contains(command.getClass().getSimpleName())
+            || changesOnlySessionCatalog(command));
+  }
+
   private boolean hasMetastore() {
     String catalog = session.sharedState().externalCatalog().unwrapped().getClass().getName();
     return catalog.equals(SparkClasses.HIVE_CATALOG);
   }
 
   /** Returns whether the command is DDL whose first change is a call to Spark's own catalog. */
-  private static boolean changesOnlySessionCatalog(LogicalPlan command) {
+  static boolean changesOnlySessionCatalog(LogicalPlan command) {
     if (!SparkClasses.isBuiltIn(command.getClass())
         || !DDL.matcher(command.getClass().getSimpleName()).matches()
         || command instanceof TruncateTableCommand) {

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.List;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.common.SqlTokens;
 
 class GrantStatementsTest {
   @Test
@@ -14,7 +15,7 @@ class GrantStatementsTest {
             "ALTER TABLE t OWNER TO bob",
             "/* dbt */ alter view a . `b c`.owner set owner to `b`",
             "ALTER SCHEMA s -- why\n OWNER TO bob")) {
-      assertTrue(GrantStatements.FIRST_WORDS.matcher(own).lookingAt(), own);
+      assertTrue(GrantStatements.isOwn(new SqlTokens(own)), own);
     }
     for (String other :
         List.of(
@@ -22,7 +23,7 @@ class GrantStatementsTest {
             "ALTER TABLE owner RENAME TO t",
             "ALTER VIEW v AS SELECT 'OWNER TO'",
             "ALTER TABLE t SET TBLPROPERTIES ('owner to' = 'x')")) {
-      assertFalse(GrantStatements.FIRST_WORDS.matcher(other).lookingAt(), other);
+      assertFalse(GrantStatements.isOwn(new SqlTokens(other)), other);
     }
   }
 }

@@ -16,6 +16,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.jar.JarFile;
 import org.apache.spark.connect.proto.CommonInlineUserDefinedFunction.FunctionCase;
+import org.apache.spark.sql.SparkSessionExtensions;
 import org.apache.spark.sql.catalyst.catalog.TempVariableManager;
 import org.apache.spark.sql.connect.pipelines.DataflowGraphRegistry;
 import org.apache.spark.sql.execution.CacheManager;
@@ -92,6 +93,7 @@ class NamesTest {
     for (FunctionCase language : FunctionCase.values()) {
       PrivateMembers.registration(language);
     }
+    assertTrue(PrivateMembers.columnarRules(new SparkSessionExtensions()).isEmpty());
     PrivateMembers.tableFunctionFactory();
     assertEquals(Map.of(), Pipelines.graphs(new DataflowGraphRegistry()));
   }
