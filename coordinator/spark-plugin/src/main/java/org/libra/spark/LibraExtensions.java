@@ -17,6 +17,11 @@ import org.libra.spark.formats.DeltaCommits;
 import org.libra.spark.formats.IcebergCommits;
 import org.libra.spark.metadata.JdbcMetadata;
 import org.libra.spark.nodes.InlineCurrentUser;
+import org.libra.spark.owners.IcebergViews;
+import org.libra.spark.owners.KeepOwnerOnReplace;
+import org.libra.spark.owners.RecordOwners;
+import org.libra.spark.owners.RecordSchemaOwner;
+import org.libra.spark.owners.RecordUserInTableFormats;
 import org.libra.spark.policies.ApplyPolicies;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CheckFileQueryRights;
@@ -24,9 +29,6 @@ import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.CheckReaderOptions;
 import org.libra.spark.rights.CheckTableFormatRights;
 import org.libra.spark.rights.FilterTableLists;
-import org.libra.spark.rights.KeepOwnerOnReplace;
-import org.libra.spark.rights.RecordSchemaOwner;
-import org.libra.spark.rights.RecordUserInTableFormats;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.FindPreemptibleStages;
 import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
@@ -100,6 +102,7 @@ final class LibraExtensions {
     hooks.wrapParser(JdbcMetadata::wrapParser);
     hooks.wrapParser((parser, session) -> MetricViews.wrapParser(parser));
     extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session).forSpark());
+    IcebergViews.install(extensions);
     hooks.checkAnalysis(RightsCheck::checkAnalyzedPlan);
     // After the check of rights, so that nobody can lock or probe a checkpoint without a right on
     // it.
@@ -124,6 +127,8 @@ final class LibraExtensions {
     hooks.beforeAnalysis(session -> new RegisterCancellableWrites.BeforeAnalysis()::apply);
     hooks.beforeExecution(session -> new RegisterCancellableWrites.BeforeExecution()::apply);
     hooks.beforeExecution(session -> new GuardWrites());
+    // After the rules above, which must see the command that this one wraps.
+    hooks.beforeExecution(RecordOwners::new);
     extensions.injectColumnar(session -> rulesForCores((SparkSession) session));
     shareTables(hooks);
     // This comes last, because a result key describes the plan that the rules above have made.

@@ -7,8 +7,10 @@ import java.util.Map;
 import java.util.function.Supplier;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.LocalSpark;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.GrantRequest;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequestContext;
 import org.libra.spark.protocol.CallerInfo;
@@ -22,6 +24,12 @@ final class ServerWithRights implements AutoCloseable {
   private final SparkSession first;
   private final List<GrantMessages.Grant> grants = new ArrayList<>();
   private final List<GrantMessages.Policy> policies = new ArrayList<>();
+  private final List<GrantMessages.Ownership> owners = new ArrayList<>();
+  private final Thread leader = new Thread(this::answerRequests);
+
+  /** While this is false, each change fails as if the coordinators were unavailable. */
+  volatile boolean acceptsChanges = true;
+
   private String mode = "ON";
 
   /** A session of one user. */
@@ -63,6 +71,40 @@ final class ServerWithRights implements AutoCloseable {
   ServerWithRights(Path warehouse, Map<String, String> settings) {
     first = LocalSpark.start(warehouse, settings).session();
     LibraExtensions.install();
+    push();
+    leader.setDaemon(true);
+    leader.start();
+  }
+
+  /** Commits grants, policies and owners in place of Libra's leader, without its review. */
+  private void answerRequests() {
+    while (!leader.isInterrupted()) {
+      GrantRequest.pollNext()
+          .ifPresent(
+              request -> {
+                String error = acceptsChanges ? "" : "unavailable";
+                if (error.isEmpty()) {
+                  commit(request);
+                }
+                GrantRequest.deliverAnswer(
+                    new GrantMessages.Answer(request.id(), error, false, false, List.of()));
+              });
+    }
+  }
+
+  private void commit(GrantMessages.Request request) {
+    grants.removeAll(request.grants());
+    grants.addAll(request.revoke() ? List.of() : request.grants());
+    if (request.policy() != null) {
+      GrantMessages.Policy policy = request.policy().policy();
+      policies.removeIf(it -> it.table().equals(policy.table()) && it.name().equals(policy.name()));
+      policies.addAll(request.policy().action().startsWith("DROP") ? List.of() : List.of(policy));
+    }
+    GrantMessages.Ownership record = request.ownership();
+    if (record != null) {
+      owners.removeIf(it -> it.kind().equals(record.kind()) && it.name().equals(record.name()));
+      owners.addAll(record.owner().isEmpty() ? List.of() : List.of(record));
+    }
     push();
   }
 
@@ -115,11 +157,13 @@ final class ServerWithRights implements AutoCloseable {
   private void push() {
     var admin = new PoolsAndRightsUpdate.User("admin", List.of(), true, false);
     Grants.update(
-        new PoolsAndRightsUpdate.Rights(mode, grants, List.of(admin), policies, null, List.of()));
+        new PoolsAndRightsUpdate.Rights(mode, grants, List.of(admin), policies, null, owners));
   }
 
   @Override
   public void close() {
+    leader.interrupt();
+    Errors.orThrow(() -> leader.join());
     Grants.update(PoolsAndRightsUpdate.Rights.OFF);
     first.stop();
   }

@@ -6,12 +6,16 @@ import java.util.UUID;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.GrantRequest;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.owners.CatalogLookupResult;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.rights.CatalogLookupResult;
 
 /**
  * Executes a GRANT or REVOKE statement. The result has one row for each warning from the
@@ -48,10 +52,22 @@ record GrantChange(
   public String[] executeCommand(String name, CaseInsensitiveStringMap options) {
     List<String> users =
         principals.stream().filter(Principal::isUser).map(Principal::name).toList();
+    if (!isRevoke
+        && object.name().size() > 1
+        && Catalogs.find(object.name().get(0), session).map(CatalogAdapter::of).orElse(null)
+            == CatalogAdapter.NONE) {
+      throw Errors.raise(
+          "LIBRA_CHANGE_REFUSED",
+          "42000",
+          "Libra has no adapter for this catalog, so a grant on %s would have no effect. Only grants ON %s count."
+              .formatted(object, object.catalog()));
+    }
+    CatalogLookupResult found = CatalogLookupResult.lookUp(object, session);
+    Securable canonical = new Securable(object.kind(), found.name(), "");
     List<GrantMessages.Grant> grants = new ArrayList<>();
     for (Right right : rights.isEmpty() ? allRights() : rights) {
       for (Principal principal : principals) {
-        grants.add(new Grants.Grant(right, object, principal.name()).toMessage());
+        grants.add(new Grants.Grant(right, canonical, principal.name()).toMessage());
       }
     }
     GrantMessages.Request request =
@@ -62,7 +78,7 @@ record GrantChange(
             grants,
             users,
             rights.isEmpty(),
-            CatalogLookupResult.lookUp(object, session).toMessage(),
+            found.toMessage(),
             null,
             null);
     return GrantRequest.execute(request, "SHOW GRANTS");

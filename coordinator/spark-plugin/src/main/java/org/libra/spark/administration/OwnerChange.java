@@ -3,6 +3,7 @@ package org.libra.spark.administration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import org.apache.spark.sql.classic.SparkSession;
@@ -11,9 +12,9 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.CatalogEntry;
-import org.libra.spark.rights.OwnedObjects;
-import org.libra.spark.rights.PresentOwners;
+import org.libra.spark.owners.CatalogEntry;
+import org.libra.spark.owners.OwnedObjects;
+import org.libra.spark.owners.PresentOwners;
 import org.libra.spark.rights.RequiredRights;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
@@ -54,7 +55,7 @@ final class OwnerChange {
     PresentOwners.forget();
     RightsCheck.requireOwnership(object, session);
     CatalogEntry entry = CatalogEntry.load(object, session);
-    if (entry.owner().equals(newOwner)) {
+    if (entry.hasStoredOwner(newOwner)) {
       rows.add(WARNING + newOwner + " already owns " + object + ". Nothing was changed.");
       return;
     }
@@ -113,8 +114,9 @@ final class OwnerChange {
 
   private void reassignLocked(CatalogEntry judged, String oldOwner) {
     CatalogEntry entry = CatalogEntry.load(judged.object(), session);
-    if (entry.inMetastore() != null
-        && !PresentOwners.query(entry.inMetastore())
+    if (entry.inMetastore() == null
+        ? !Objects.equals(entry.recordId(), judged.recordId())
+        : !PresentOwners.query(entry.inMetastore())
             .equals(PresentOwners.query(judged.inMetastore()))) {
       throw new IllegalStateException("Its query has just been changed. Repeat the hand-over.");
     }

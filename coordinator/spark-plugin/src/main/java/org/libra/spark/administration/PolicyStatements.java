@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
+import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import org.apache.spark.sql.Row;
@@ -11,18 +12,22 @@ import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.OwnStatements;
 import org.libra.spark.common.Plans;
 import org.libra.spark.common.SqlTokens;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.GrantRequest;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.owners.CatalogLookupResult;
+import org.libra.spark.owners.ObjectNames;
 import org.libra.spark.policies.VisibleRows;
 import org.libra.spark.protocol.GrantMessages;
-import org.libra.spark.rights.CatalogLookupResult;
 import org.libra.spark.rights.RightsCheck;
 
 /**
@@ -128,7 +133,7 @@ public final class PolicyStatements extends StatementParser {
   }
 
   private LogicalPlan change(String action, Policy policy) {
-    RightsCheck.requireOwnership(policy.table(), session);
+    checkTable(policy.table(), action.startsWith("DROP"));
     return Plans.command(
         "POLICY",
         (command, options) -> {
@@ -148,6 +153,32 @@ public final class PolicyStatements extends StatementParser {
                   null);
           return GrantRequest.execute(request, "SHOW POLICIES");
         });
+  }
+
+  /** A policy applies to each spelling of its table's name, so the caller must own all of them. */
+  private void checkTable(Securable table, boolean isDrop) {
+    RightsCheck.requireOwnership(table, session);
+    String catalog = table.name().get(0);
+    CatalogAdapter adapter = CatalogAdapter.of(catalog, session);
+    Optional<String> refusal;
+    if (adapter == CatalogAdapter.NONE) {
+      refusal =
+          Optional.of(
+              "Libra has no adapter for the catalog %s, so it cannot enforce a policy there."
+                  .formatted(catalog));
+    } else if (!table.policyKey().equals(table.lowerCaseName())) {
+      refusal = Optional.of("The table of a policy must be named without '@' or '#'.");
+    } else {
+      refusal = adapter.names.ambiguity(table.name(), true);
+    }
+    if (refusal.isPresent() && !isDrop) {
+      throw Errors.raise("LIBRA_CHANGE_REFUSED", "42000", refusal.get());
+    }
+    if (adapter != CatalogAdapter.NONE && !Caller.current().isAdmin()) {
+      new ObjectNames(session)
+          .spellings(table)
+          .forEach(it -> RightsCheck.requireOwnership(it, session));
+    }
   }
 
   /** Lists the policies of the tables that the caller owns, and those that bind the caller. */
@@ -184,10 +215,18 @@ public final class PolicyStatements extends StatementParser {
   }
 
   private boolean owns(Caller user, Policy policy) {
-    return Grants.current()
-            .allows(new RequiredRight(user.withFullToken(), Right.OWN, policy.table()))
-        || CatalogLookupResult.lookUp(policy.table(), session).owners().stream()
-            .anyMatch(owner -> owner.principal().equals(user.name()));
+    if (user.isAdmin()) {
+      return true;
+    }
+    List<Securable> tables = new ObjectNames(session).spellings(policy.table());
+    return (tables.isEmpty() ? List.of(policy.table()) : tables)
+        .stream()
+            .allMatch(
+                table ->
+                    Grants.current()
+                            .allows(new RequiredRight(user.withFullToken(), Right.OWN, table))
+                        || CatalogLookupResult.lookUp(table, session).owners().stream()
+                            .anyMatch(owner -> owner.principal().equals(user.name())));
   }
 
   private Securable table() {

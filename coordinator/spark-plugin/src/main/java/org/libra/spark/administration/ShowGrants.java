@@ -11,12 +11,13 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.CatalogLookupResult;
-import org.libra.spark.rights.OwnedObjects;
+import org.libra.spark.owners.CatalogLookupResult;
+import org.libra.spark.owners.OwnedObjects;
 import org.libra.spark.rights.RequiredRights;
 
 /**
@@ -143,7 +144,10 @@ final class ShowGrants {
     if (object == null) {
       return grants.allGrants.stream();
     }
-    List<List<String>> keys = object.grantKeysOfSelfAndParents();
+    boolean isUnknown =
+        object.isInCatalog()
+            && CatalogAdapter.of(object.name().get(0), session) == CatalogAdapter.NONE;
+    List<Securable> keys = (isUnknown ? object.catalog() : object).grantKeysOfSelfAndParents();
     return grants.allGrants.stream().filter(it -> keys.contains(it.object().grantKey()));
   }
 

@@ -9,7 +9,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.SqlTokens;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.rights.ObjectNames;
+import org.libra.spark.owners.ObjectNames;
 
 /** The tokens of one of Libra's own statements, and the parts that these statements share. */
 abstract class StatementParser {
@@ -90,7 +90,7 @@ abstract class StatementParser {
     String word = next();
     ObjectNames names = new ObjectNames(session);
     return switch (word.toUpperCase(Locale.ROOT)) {
-      case "CATALOG" -> Securable.catalogObject(Securable.Kind.CATALOG, name(next()), null);
+      case "CATALOG" -> names.object(Securable.Kind.CATALOG, name(next()));
       case "SCHEMA", "DATABASE", "NAMESPACE" -> names.schema(name(next()));
       case "TABLE", "VIEW" -> names.table(name(next()));
       case "PATH" -> Securable.path(unquoted(next()));

@@ -2,6 +2,7 @@ package org.libra.spark.common;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Matcher;
@@ -10,6 +11,7 @@ import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.libra.spark.compat.SparkClasses;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -60,5 +62,19 @@ public final class Catalogs {
   /** Returns the name of a table in the form that Spark's own catalog takes. */
   public static TableIdentifier inMetastore(Identifier table) {
     return new TableIdentifier(table.name(), Option.apply(table.namespace()[0]));
+  }
+
+  /** Returns the catalog with this name; empty if the session has none. */
+  public static Optional<CatalogPlugin> find(String name, SparkSession session) {
+    boolean exists = session.sessionState().catalogManager().isCatalogRegistered(name);
+    return exists ? Optional.of(get(name, session)) : Optional.empty();
+  }
+
+  /**
+   * Returns whether an object may exist although loading it failed with this error. Only a "not
+   * found" error proves that it does not exist.
+   */
+  public static boolean mayExist(Exception error) {
+    return !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
   }
 }

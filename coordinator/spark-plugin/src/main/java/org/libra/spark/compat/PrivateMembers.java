@@ -154,4 +154,11 @@ public final class PrivateMembers {
       throw Reflection.unknownVersion(Literal.class, error);
     }
   }
+
+  /** Moves the resolution rule that was injected last before those of all other extensions. */
+  public static void runLastResolutionRuleFirst(SparkSessionExtensions extensions) {
+    scala.collection.mutable.Buffer<Object> rules =
+        Reflection.read(extensions, "resolutionRuleBuilders");
+    rules.prepend(rules.remove(rules.size() - 1));
+  }
 }

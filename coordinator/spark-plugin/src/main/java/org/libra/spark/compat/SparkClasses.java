@@ -151,7 +151,11 @@ public final class SparkClasses {
 
   /** Exceptions that a catalog throws when a table or its schema does not exist. */
   public static final Set<String> NOT_FOUND_ERRORS =
-      Set.of("NoSuchDatabaseException", "NoSuchNamespaceException", "NoSuchTableException");
+      Set.of(
+          "NoSuchDatabaseException",
+          "NoSuchNamespaceException",
+          "NoSuchTableException",
+          "NoSuchViewException");
 
   /**
    * Plan nodes that refer to their input columns explicitly. Their result does not change when an

@@ -4,14 +4,19 @@ import static org.libra.spark.compat.Reflection.callGetterChain;
 
 import java.lang.reflect.Array;
 import java.lang.reflect.Field;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.stream.Stream;
+import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.execution.datasources.FileIndex;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.util.Utils;
@@ -158,25 +163,53 @@ public final class TableFormats {
   }
 
   /**
-   * Returns the properties of a view. This uses reflection, because the class that represents a
-   * view differs between Spark versions.
+   * A view in a catalog of Iceberg.
+   *
+   * @param context the catalog and the schema that complete the names in the query
    */
-  public static Map<String, String> viewProperties(CatalogPlugin catalog, Identifier view) {
+  public record IcebergView(
+      String query, List<String> context, StructType columns, Map<String, String> properties) {}
+
+  /** Loads a view; empty if there is none. The class of a view differs between Spark versions. */
+  public static Optional<IcebergView> icebergView(CatalogPlugin catalog, Identifier name) {
+    Object view;
     try {
-      return callGetterChain(loadView(catalog, view), "properties");
-    } catch (ReflectiveOperationException dropped) {
-      return Map.of();
+      view =
+          Reflection.invoke(
+              catalog.getClass().getMethod("loadView", Identifier.class), catalog, name);
+    } catch (Exception error) {
+      if (SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName())) {
+        return Optional.empty();
+      }
+      throw ExceptionUtils.asRuntimeException(error);
     }
+    List<String> context = new ArrayList<>();
+    context.add(callGetterChain(view, "currentCatalog"));
+    context.addAll(List.of(Reflection.<String[]>callGetterChain(view, "currentNamespace")));
+    return Optional.of(
+        new IcebergView(
+            callGetterChain(view, "query"),
+            context,
+            callGetterChain(view, "schema"),
+            callGetterChain(view, "properties")));
   }
 
-  public static StructType viewColumns(CatalogPlugin catalog, Identifier view)
-      throws ReflectiveOperationException {
-    return callGetterChain(loadView(catalog, view), "schema");
+  /**
+   * Returns the class of the catalog behind Iceberg's catalog for Spark, such as its REST client.
+   */
+  public static String icebergCatalogClass(CatalogPlugin catalog) {
+    Object inner = callGetterChain(catalog, "icebergCatalog");
+    if (inner.getClass().getName().equals(ICEBERG + "CachingCatalog")) {
+      inner = Reflection.read(inner, "catalog");
+    }
+    return inner.getClass().getName();
   }
 
-  private static Object loadView(CatalogPlugin catalog, Identifier view)
-      throws ReflectiveOperationException {
-    return catalog.getClass().getMethod("loadView", Identifier.class).invoke(catalog, view);
+  /**
+   * Returns the part of Iceberg's replacement for Spark's own catalog that has Iceberg's tables.
+   */
+  public static TableCatalog icebergPartOf(CatalogPlugin sessionCatalog) {
+    return Reflection.read(sessionCatalog, "icebergCatalog");
   }
 
   /** Sets a property of a view. Not all versions of Spark have a method for that. */

@@ -6,6 +6,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Collectors;
 import org.libra.spark.protocol.CallerInfo;
@@ -45,7 +46,9 @@ public final class Grants {
   private final Map<List<String>, List<Policy>> policiesByTable;
 
   /** The rights on each object, by principal. */
-  private final Map<List<String>, Map<String, Set<Right>>> byObject = new HashMap<>();
+  private final Map<Securable, Map<String, Set<Right>>> byObject = new HashMap<>();
+
+  private final Map<Securable, GrantMessages.Ownership> ownerships = new HashMap<>();
 
   /** The known users by name, each with the groups and the role from their last login. */
   private final Map<String, Caller> users = new HashMap<>();
@@ -55,7 +58,8 @@ public final class Grants {
   private Grants(PoolsAndRightsUpdate.Rights state) {
     mode = Mode.valueOf(state.mode());
     allPolicies = state.policies().stream().map(Policy::of).toList();
-    policiesByTable = allPolicies.stream().collect(Collectors.groupingBy(it -> it.table().name()));
+    policiesByTable =
+        allPolicies.stream().collect(Collectors.groupingBy(it -> it.table().policyKey()));
     ranger = state.ranger() == null ? null : Ranger.of(state.ranger());
     for (GrantMessages.Grant message : state.grants()) {
       Right right = Right.valueOf(message.right());
@@ -65,6 +69,10 @@ public final class Grants {
           .computeIfAbsent(grant.object().grantKey(), key -> new HashMap<>())
           .computeIfAbsent(grant.principal(), principal -> EnumSet.noneOf(Right.class))
           .add(right);
+    }
+    for (GrantMessages.Ownership record : state.owners()) {
+      ownerships.put(
+          new Securable(Securable.Kind.valueOf(record.kind()), record.name(), ""), record);
     }
     for (PoolsAndRightsUpdate.User user : state.users()) {
       CallerInfo info = new CallerInfo(user.groups(), true, user.isAdmin(), false, false);
@@ -108,7 +116,7 @@ public final class Grants {
     if (caller.isAdmin() || isOwner) {
       return true;
     }
-    for (List<String> key : need.object().grantKeysOfSelfAndParents()) {
+    for (Securable key : need.object().grantKeysOfSelfAndParents()) {
       Map<String, Set<Right>> granted = byObject.get(key);
       if (granted != null) {
         for (String principal : caller.principals()) {
@@ -124,7 +132,25 @@ public final class Grants {
 
   /** Returns Libra's own policies on a table, whomever they bind. */
   public List<Policy> policiesOn(Securable table) {
-    return policiesByTable.getOrDefault(table.name(), List.of());
+    if (table.kind() != Securable.Kind.TABLE) {
+      return List.of();
+    }
+    return policiesByTable.getOrDefault(table.policyKey(), List.of()).stream()
+        .map(policy -> policy.on(table))
+        .toList();
+  }
+
+  /** Returns Libra's record of an owner. There is none where the catalog stores the owner. */
+  public Optional<GrantMessages.Ownership> ownershipOf(Securable object) {
+    return Optional.ofNullable(ownerships.get(object.grantKey()));
+  }
+
+  /** Returns the recorded owner; empty if there is none, or if it is that of an earlier object. */
+  public String recordedOwner(Securable object, String objectId) {
+    return ownershipOf(object)
+        .filter(it -> it.objectId().equals(objectId))
+        .map(GrantMessages.Ownership::owner)
+        .orElse("");
   }
 
   /** Returns whether there may be a policy on any table. */

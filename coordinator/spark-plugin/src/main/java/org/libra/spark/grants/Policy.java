@@ -48,7 +48,21 @@ public record Policy(
 
   public GrantMessages.Policy toMessage() {
     return new GrantMessages.Policy(
-        table.name(), name, kind.name(), columns, expression, to, except, author, bindings);
+        table.lowerCaseName(),
+        name,
+        kind.name(),
+        columns,
+        expression,
+        to,
+        except,
+        author,
+        bindings);
+  }
+
+  /** Returns this policy with the table's name as its catalog spells it. Libra stores no case. */
+  public Policy on(Securable spelled) {
+    return new Policy(
+        spelled.withOwner(""), name, kind, columns, expression, to, except, author, bindings);
   }
 
   /** Returns whether TO names this user, and EXCEPT does not. Owners are exempt all the same. */

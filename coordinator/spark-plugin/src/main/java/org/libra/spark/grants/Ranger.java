@@ -156,7 +156,7 @@ public final class Ranger {
       Caller user, String access, Securable object, String column, boolean matchesParts) {
     Map<String, Object> resource = new HashMap<>();
     boolean isTable = object.kind() == Securable.Kind.TABLE;
-    List<String> name = object.name();
+    List<String> name = object.policyKey();
     resource.put("database", String.join(".", name.subList(1, name.size() - (isTable ? 1 : 0))));
     if (isTable) {
       resource.put("table", name.get(name.size() - 1));

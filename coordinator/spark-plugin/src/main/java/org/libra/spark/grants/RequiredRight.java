@@ -18,7 +18,7 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
 
   /** Returns the same right, as if its object had this owner. */
   public RequiredRight withOwner(String owner) {
-    return new RequiredRight(caller, right, new Securable(object.kind(), object.name(), owner));
+    return new RequiredRight(caller, right, object.withOwner(owner));
   }
 
   /** Describes the denied action. The text completes a sentence such as "bob may not …". */

@@ -5,16 +5,19 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import java.util.StringJoiner;
+import java.util.regex.Pattern;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalogs.NameRules;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
  * An object on which rights can be granted, such as a table or a path.
  *
- * @param name the parts of the name in lower case, starting with the catalog. A path has only its
- *     URL, and {@code CODE} has no parts
+ * @param name the parts of the {@linkplain NameRules#canonical canonical} name, starting with the
+ *     catalog. A path has only its URL, and {@code CODE} has no parts
  * @param owner the user who owns the object; empty if that is not known
  */
 public record Securable(Kind kind, List<String> name, String owner) {
@@ -28,21 +31,33 @@ public record Securable(Kind kind, List<String> name, String owner) {
     ACTION
   }
 
+  private static final Pattern REFERENCE = Pattern.compile("(?s)(?<=.)[@#].*");
+
   /** Stands for all user code. {@link Right#CODE} is always granted on this one object. */
   public static final Securable ALL_CODE = new Securable(Kind.CODE, List.of(), "");
 
-  /** Returns a catalog, schema or table. {@code owner} may be null. */
+  /** Returns the catalog, schema or table with this canonical name. {@code owner} may be null. */
   public static Securable catalogObject(Kind kind, List<String> name, String owner) {
-    // This runs for every statement, so use a loop: a Java stream is several times slower.
-    String[] lowerCase = new String[name.size()];
-    for (int i = 0; i < lowerCase.length; i++) {
-      lowerCase[i] = name.get(i).toLowerCase(Locale.ROOT);
-    }
-    return new Securable(kind, List.of(lowerCase), owner == null ? "" : owner);
+    return new Securable(kind, List.copyOf(name), owner == null ? "" : owner);
+  }
+
+  /** Returns a schema. An empty namespace means the catalog itself. */
+  public static Securable schema(CatalogPlugin catalog, List<String> namespace) {
+    List<String> name = new ArrayList<>(List.of(catalog.name()));
+    name.addAll(namespace);
+    NameRules rules =
+        CatalogAdapter.extendsMetastore(catalog)
+            ? NameRules.METASTORE
+            : CatalogAdapter.of(catalog).names;
+    return new Securable(
+        namespace.isEmpty() ? Kind.CATALOG : Kind.SCHEMA, rules.canonical(name), "");
   }
 
   public static Securable table(CatalogPlugin catalog, Identifier identifier, String owner) {
-    return catalogObject(Kind.TABLE, Catalogs.fullName(catalog, identifier), owner);
+    return catalogObject(
+        Kind.TABLE,
+        CatalogAdapter.of(catalog).names.canonical(Catalogs.fullName(catalog, identifier)),
+        owner);
   }
 
   /**
@@ -103,27 +118,54 @@ public record Securable(Kind kind, List<String> name, String owner) {
    * Returns the lookup keys of all grants that cover this object: its own key, and the keys of
    * everything that contains it.
    */
-  public List<List<String>> grantKeysOfSelfAndParents() {
-    List<List<String>> keys = new ArrayList<>();
+  public List<Securable> grantKeysOfSelfAndParents() {
+    List<Securable> keys = new ArrayList<>();
     if (kind == Kind.PATH) {
       String url = name.get(0);
       for (int end = url.length(); end > 0; end = url.lastIndexOf('/', end - 1)) {
-        keys.add(List.of("", url.substring(0, end)));
+        keys.add(new Securable(kind, List.of(url.substring(0, end)), ""));
       }
       return keys;
     }
-    for (int parts = name.size(); parts > 0; parts--) {
-      keys.add(name.subList(0, parts));
-    }
-    if (kind == Kind.CODE) {
-      keys.add(List.of(""));
+    // A table and a nested schema can have the same name, so the kind is part of the key.
+    Securable object = withOwner("");
+    keys.add(object);
+    while (object.isInCatalog() && object.name.size() > 1) {
+      object = object.parent();
+      keys.add(object);
     }
     return keys;
   }
 
   /** Returns the lookup key of the grants on exactly this object. */
-  public List<String> grantKey() {
-    return grantKeysOfSelfAndParents().get(0);
+  public Securable grantKey() {
+    return withOwner("");
+  }
+
+  /**
+   * Returns the name under which the policies of this table are stored. It has neither case nor a
+   * reference of Nessie, so that no other spelling of the name escapes a policy.
+   */
+  public List<String> policyKey() {
+    List<String> key = new ArrayList<>(lowerCaseName());
+    if (kind == Kind.TABLE) {
+      key.add(REFERENCE.matcher(key.remove(key.size() - 1)).replaceFirst(""));
+    }
+    return key;
+  }
+
+  public List<String> lowerCaseName() {
+    return name.stream().map(part -> part.toLowerCase(Locale.ROOT)).toList();
+  }
+
+  /** Returns the same object with another owner, which may be null. */
+  public Securable withOwner(String user) {
+    return new Securable(kind, name, user == null ? "" : user);
+  }
+
+  /** Returns the catalog of a schema or table. */
+  public Securable catalog() {
+    return new Securable(Kind.CATALOG, name.subList(0, 1), "");
   }
 
   /** Returns the qualified SQL name, or the path. Empty for {@code CODE}. */

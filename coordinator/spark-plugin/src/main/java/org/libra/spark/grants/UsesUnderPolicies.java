@@ -117,8 +117,8 @@ public final class UsesUnderPolicies {
         && it.catalog().isDefined()
         && it.identifier().isDefined()) {
       if (!Securable.table(it.catalog().get(), it.identifier().get(), null)
-          .name()
-          .equals(table.name())) {
+          .lowerCaseName()
+          .equals(table.policyKey())) {
         return "through a metadata table, a branch or a tag";
       }
       if (it.timeTravelSpec().isDefined()) {

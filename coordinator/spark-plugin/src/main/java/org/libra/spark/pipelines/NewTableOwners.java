@@ -10,8 +10,8 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.pipelines.graph.DataflowGraph;
 import org.apache.spark.sql.pipelines.graph.Table;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.compat.CaseClass;
-import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Caller;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -49,7 +49,7 @@ final class NewTableOwners {
     }
     CatalogPlugin catalog = session.sessionState().catalogManager().catalog(table.catalog().get());
     Identifier name = Identifier.of(new String[] {table.database().get()}, table.table());
-    return TableFormats.isIcebergObject(catalog) && !((TableCatalog) catalog).tableExists(name);
+    return CatalogAdapter.of(catalog).isIceberg() && !((TableCatalog) catalog).tableExists(name);
   }
 
   private static Table withOwner(Table table, String user) {

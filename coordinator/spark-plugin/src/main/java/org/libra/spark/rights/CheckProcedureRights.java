@@ -15,6 +15,7 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.owners.ObjectNames;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**

@@ -1,8 +1,6 @@
 package org.libra.spark.rights;
 
-import java.util.ArrayList;
 import java.util.List;
-import java.util.Locale;
 import java.util.Set;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
@@ -11,11 +9,14 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
+import org.libra.spark.owners.ObjectNames;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
@@ -26,9 +27,6 @@ import scala.jdk.javaapi.CollectionConverters;
  * and keeps the table with them in the session's cache, from which views take it too.
  */
 public record CheckReaderOptions(SparkSession session) implements PlanRule {
-  /** The options that change neither the SQL that a database gets, nor the connection to it. */
-  private static final Set<String> JDBC_TUNING =
-      Set.of("batchsize", "fetchsize", "numpartitions", "querytimeout");
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
@@ -53,31 +51,26 @@ public record CheckReaderOptions(SparkSession session) implements PlanRule {
   }
 
   private void add(UnresolvedRelation relation, Right right, RequiredRights needs) {
-    List<String> options = new ArrayList<>(relation.clearWritePrivileges().options().keySet());
-    SessionCatalog catalog = session.sessionState().catalog();
-    if (options.isEmpty() || catalog.isTempView(relation.multipartIdentifier())) {
+    Set<String> options = relation.clearWritePrivileges().options().keySet();
+    SessionCatalog metastore = session.sessionState().catalog();
+    if (options.isEmpty() || metastore.isTempView(relation.multipartIdentifier())) {
       return;
     }
     List<String> name =
         new ObjectNames(session)
             .fullName(CollectionConverters.asJava(relation.multipartIdentifier()));
-    if (name.size() != 3 || !name.get(0).equalsIgnoreCase(Catalogs.SESSION_CATALOG)) {
+    CatalogPlugin catalog = Catalogs.get(name.get(0), session);
+    needs.catalogRules().addOptions(catalog, options, Caller.current());
+    if (name.size() != 3 || !CatalogAdapter.extendsMetastore(catalog)) {
       return;
     }
-    CatalogTable table;
     try {
-      table = catalog.getTableRawMetadata(Catalogs.inMetastore(Catalogs.identifier(name)));
+      CatalogTable table =
+          metastore.getTableRawMetadata(Catalogs.inMetastore(Catalogs.identifier(name)));
+      needs.addTable(name, right, Caller.current());
+      needs.catalogRules().addOptions(table, options, Caller.current());
     } catch (AnalysisException missing) {
       // The analysis reports that.
-      return;
-    }
-    needs.addTable(name, right, Caller.current());
-    options.removeIf(key -> JDBC_TUNING.contains(key.toLowerCase(Locale.ROOT)));
-    boolean isInDatabase =
-        table.storage().properties().exists(it -> it._1().equalsIgnoreCase("url"));
-    if (isInDatabase && !options.isEmpty()) {
-      String action = "use the option " + options.get(0) + " with a JDBC table";
-      needs.refuse(action, Caller.current());
     }
   }
 }

@@ -43,7 +43,6 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
-import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.apache.spark.sql.execution.command.DropDatabaseCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.command.ShowColumnsCommand;
@@ -73,6 +72,11 @@ import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.nodes.PolicyBarrier;
+import org.libra.spark.owners.CatalogEntry;
+import org.libra.spark.owners.ObjectNames;
+import org.libra.spark.owners.PresentOwners;
+import org.libra.spark.owners.RecordSchemaOwner;
+import org.libra.spark.owners.TableObjects;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
 import org.libra.spark.streams.StreamedFiles;
@@ -132,6 +136,7 @@ public final class RequiredRights {
   private PathRights paths;
 
   private final TableUses uses;
+  private final CatalogRules catalogRules;
 
   private boolean hasViewOfOthers;
   private boolean hasMetricView;
@@ -141,6 +146,7 @@ public final class RequiredRights {
     this.grants = grants;
     paths = new PathRights(session, this);
     uses = new TableUses(session, grants);
+    catalogRules = new CatalogRules(session, grants, this);
   }
 
   public boolean hasTables() {
@@ -170,6 +176,10 @@ public final class RequiredRights {
       names.add(table.toString());
     }
     return names;
+  }
+
+  CatalogRules catalogRules() {
+    return catalogRules;
   }
 
   /** Returns how the plan uses tables, for the policies on them. */
@@ -375,7 +385,7 @@ public final class RequiredRights {
     // Spark has resolved the definition in the reader's session: rights were off then, or the
     // plug-in does not support its measures.
     TableIdentifier name = MetricViewNodes.name(node);
-    Securable view = named(name, null);
+    Securable view = TableObjects.inMetastore(name, null);
     need(Right.SELECT, view, caller);
     if (grants.requiresRightsCheck(Caller.current())) {
       String action = "read the metric view " + view + ", whose measures Libra cannot check";
@@ -563,6 +573,7 @@ public final class RequiredRights {
       return;
     }
     addFields(command, demand, caller);
+    catalogRules.addCommand(command, right, caller);
     if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
       paths.addNewOptions(insert.options(), insert.catalogTable(), caller);
       if (insert.catalogTable().isEmpty()) {
@@ -587,7 +598,7 @@ public final class RequiredRights {
     } else if (command instanceof UnsetViewProperties unset) {
       viewProperties(unset.child(), unset.propertyKeys(), caller);
     } else if (command instanceof RenameTable rename) {
-      addNewSchema(rename, caller);
+      addNewName(rename, caller);
     } else if (command instanceof WriteToStream stream) {
       addStream(stream, caller);
     }
@@ -692,24 +703,15 @@ public final class RequiredRights {
     return plan.nodeName().equals("ResolvedV2View");
   }
 
-  /**
-   * Requires the CREATE right on the new schema if a RENAME moves a table to another schema. Some
-   * catalogs allow such a move.
-   */
-  private void addNewSchema(RenameTable rename, Caller caller) {
-    List<String> name = CollectionConverters.asJava(rename.newName());
-    LogicalPlan table = rename.child();
-    if ((table instanceof ResolvedTable || isViewOfIceberg(table)) && name.size() > 1) {
-      CatalogPlugin catalog = Reflection.callGetterChain(table, "catalog");
-      Securable old =
-          Securable.table(catalog, Reflection.callGetterChain(table, "identifier"), null).parent();
-      List<String> schema = new ArrayList<>(name.subList(0, name.size() - 1));
-      if (schema.size() == 1 || !schema.get(0).equalsIgnoreCase(catalog.name())) {
-        schema.add(0, catalog.name());
-      }
-      Securable next = Securable.catalogObject(Securable.Kind.SCHEMA, schema, null);
-      if (!next.equals(old)) {
-        need(Right.CREATE, next, caller);
+  /** Checks the new name of a RENAME. A move to another schema needs CREATE on that schema. */
+  private void addNewName(RenameTable rename, Caller caller) {
+    ObjectNames names = new ObjectNames(session);
+    Securable old = names.oldName(rename).orElse(null);
+    if (old != null) {
+      Securable next = names.newName(rename, old);
+      catalogRules.addNewName(next, old, caller);
+      if (!next.parent().equals(old.parent())) {
+        need(Right.CREATE, next.parent(), caller);
       }
     }
   }
@@ -865,9 +867,8 @@ public final class RequiredRights {
       named(catalog, identifier, demand, caller);
     }
     if (demanded == before) {
-      // The lookup did not find the table, but require the right anyway. A case-sensitive catalog
-      // may have the table under another spelling.
-      need(demand.right(), Securable.catalogObject(Securable.Kind.TABLE, name, null), caller);
+      // The lookup did not find the table, but a later table inherits the grants on its name.
+      need(demand.right(), Securable.table(catalog, identifier, null), caller);
     }
   }
 
@@ -882,19 +883,21 @@ public final class RequiredRights {
       identifier(Catalogs.inMetastore(identifier), demand, caller);
       return;
     }
-    Table table = null;
+    Securable table = Securable.table(catalog, identifier, null);
+    // The look-up of an ambiguous name could already reach a place that the user has chosen.
+    if (catalogRules.refusesName(table, caller)) {
+      return;
+    }
     boolean exists = demand.right() != null;
     try {
-      table = exists ? ((TableCatalog) catalog).loadTable(identifier) : null;
-    } catch (Exception error) {
-      if (catalog instanceof ViewCatalog views && views.viewExists(identifier)) {
-        String owner = TableObjects.ownerOfView(views, identifier);
-        need(demand.right(), Securable.table(catalog, identifier, owner), caller);
-        return;
+      if (exists) {
+        CatalogEntry entry = CatalogEntry.load(catalog, identifier, session);
+        table = entry.object().withOwner(entry.owner());
       }
-      exists = mayExist(error);
+    } catch (Exception error) {
+      exists = Catalogs.mayExist(error);
     }
-    named(TableObjects.of(catalog, identifier, table), exists, demand, caller);
+    named(table, exists, demand, caller);
   }
 
   private void identifier(TableIdentifier named, Demand demand, Caller caller) {
@@ -920,17 +923,9 @@ public final class RequiredRights {
     try {
       owner = exists ? TableObjects.owner(catalog.getTableMetadata(table)) : null;
     } catch (Exception error) {
-      exists = mayExist(error);
+      exists = Catalogs.mayExist(error);
     }
-    named(named(table, owner), exists, demand, caller);
-  }
-
-  /**
-   * Returns whether a table may exist although loading it failed with this error. Only a "not
-   * found" error proves that the table does not exist.
-   */
-  static boolean mayExist(Exception error) {
-    return !SparkClasses.NOT_FOUND_ERRORS.contains(error.getClass().getSimpleName());
+    named(TableObjects.inMetastore(table, owner), exists, demand, caller);
   }
 
   private void named(Securable object, boolean exists, Demand demand, Caller caller) {
@@ -945,7 +940,8 @@ public final class RequiredRights {
   /** Libra asks for a right on the parent of a new object, but Ranger judges the new name. */
   private void needToCreate(Securable object, Caller caller) {
     demanded++;
-    needs.add(new RequiredRight(caller, Right.CREATE, object.parent()));
+    catalogRules.addNewName(object, null, caller);
+    needs.add(catalogRules.toCheck(new RequiredRight(caller, Right.CREATE, object.parent())));
     uses.add(new RequiredRight(caller, Right.CREATE, object));
   }
 
@@ -973,10 +969,7 @@ public final class RequiredRights {
   }
 
   private void table(CatalogTable table, Right right, Caller caller) {
-    need(
-        right,
-        named(catalog().qualifyIdentifier(table.identifier()), TableObjects.owner(table)),
-        caller);
+    need(right, TableObjects.of(table, session), caller);
   }
 
   /** Requires a right on a table. A table that is addressed by its path needs PATH instead. */
@@ -994,7 +987,8 @@ public final class RequiredRights {
     CatalogTable table =
         CallStack.isInDeltaOrIceberg() ? null : TableObjects.inFolder(folder, catalog());
     if (table != null) {
-      (right == Right.SELECT ? reads : writes).add(named(table.identifier(), null));
+      (right == Right.SELECT ? reads : writes)
+          .add(TableObjects.inMetastore(table.identifier(), null));
     }
   }
 
@@ -1031,6 +1025,7 @@ public final class RequiredRights {
     relation.options().forEach((key, value) -> paths.addOption(key, value, caller));
     if (relation.catalog().isDefined() && relation.identifier().isDefined()) {
       Identifier identifier = relation.identifier().get();
+      catalogRules.addOptions(relation.catalog().get(), relation.options().keySet(), caller);
       table(TableObjects.of(relation.catalog().get(), identifier, relation.table()), right, caller);
     } else if (TableFormats.deltaTable(relation.table()) != null) {
       table(TableFormats.deltaTable(relation.table()), right, caller);
@@ -1075,7 +1070,7 @@ public final class RequiredRights {
 
   private void schema(List<String> name, Demand demand, Caller caller) {
     Securable.Kind kind = name.size() == 1 ? Securable.Kind.CATALOG : Securable.Kind.SCHEMA;
-    Securable schema = Securable.catalogObject(kind, name, null);
+    Securable schema = new ObjectNames(session).object(kind, name);
     if (demand.creates()) {
       needToCreate(schema, caller);
     } else if (demand.right() != null) {
@@ -1087,7 +1082,7 @@ public final class RequiredRights {
   public void need(Right right, Securable object, Caller caller) {
     demanded++;
     RequiredRight need = new RequiredRight(caller, right, object);
-    needs.add(need);
+    needs.add(catalogRules.toCheck(need));
     uses.add(need);
     if (object.kind() == Securable.Kind.TABLE) {
       (right == Right.SELECT ? reads : writes).add(object);
@@ -1096,14 +1091,5 @@ public final class RequiredRights {
 
   private SessionCatalog catalog() {
     return session.sessionState().catalog();
-  }
-
-  private static Securable named(TableIdentifier table, String owner) {
-    List<String> name =
-        List.of(
-            table.catalog().getOrElse(() -> Catalogs.SESSION_CATALOG),
-            table.database().get(),
-            table.table());
-    return Securable.catalogObject(Securable.Kind.TABLE, name, owner);
   }
 }

@@ -30,6 +30,8 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.owners.PresentOwners;
+import org.libra.spark.owners.RecordSchemaOwner;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
@@ -72,6 +74,8 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
     recordAndCheck(needs, grants);
+    // Only now, because this lists the catalog, and tells which names are taken.
+    refuseOwnPlan(needs.catalogRules().takenNames(), grants, Caller.current());
     if (needs.runsCode() && !CallStack.isInDeltaOrIceberg() && !UserCode.mayRepeat(session)) {
       if (Caller.current().retriedAfterServerLoss()) {
         throw Errors.raise("LIBRA_OUTCOME_UNKNOWN", "08007", NOT_REPEATED);

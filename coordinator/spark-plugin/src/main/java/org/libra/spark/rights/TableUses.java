@@ -22,6 +22,9 @@ import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.grants.UsesUnderPolicies;
+import org.libra.spark.owners.CatalogLookupResult;
+import org.libra.spark.owners.PresentOwners;
+import org.libra.spark.owners.RecordSchemaOwner;
 
 /**
  * Records how a plan uses tables and schemas, and judges that by the policies of Libra and Ranger.
@@ -276,7 +279,7 @@ public final class TableUses {
               ? RecordSchemaOwner.ownerOf(schema, session)
               : null;
     }
-    return Securable.catalogObject(object.kind(), object.name(), owner);
+    return object.withOwner(owner);
   }
 
   private StructType columnsOf(Use use) {

@@ -1,4 +1,4 @@
-package org.libra.spark.administration;
+package org.libra.spark.grants;
 
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -52,7 +52,7 @@ public final class GrantRequest {
    *
    * @param listing the statement that shows whether a cancelled request had an effect
    */
-  static String[] execute(GrantMessages.Request message, String listing) {
+  public static String[] execute(GrantMessages.Request message, String listing) {
     try {
       return send(message).stream().map(warning -> "Warning: " + warning).toArray(String[]::new);
     } catch (InterruptedException cancelled) {

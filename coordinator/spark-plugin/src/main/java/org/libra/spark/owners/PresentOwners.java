@@ -1,4 +1,4 @@
-package org.libra.spark.rights;
+package org.libra.spark.owners;
 
 import java.util.HashMap;
 import java.util.List;
@@ -8,7 +8,7 @@ import java.util.concurrent.Callable;
 import java.util.function.Supplier;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.classic.SparkSession;
-import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.DriverContext;
@@ -37,7 +37,7 @@ public final class PresentOwners {
    *
    * @param lastAnswers the answers of earlier checks. The check adds its own
    */
-  static <T> T remembering(Map<Object, String> lastAnswers, Supplier<T> check) {
+  public static <T> T remembering(Map<Object, String> lastAnswers, Supplier<T> check) {
     LAST_ANSWERS.set(lastAnswers);
     try {
       return check.get();
@@ -52,7 +52,7 @@ public final class PresentOwners {
     try {
       last.put(object, catalog.call());
     } catch (Exception error) {
-      if (!RequiredRights.mayExist(error) || !last.containsKey(object)) {
+      if (!Catalogs.mayExist(error) || !last.containsKey(object)) {
         throw error;
       }
     }
@@ -60,27 +60,25 @@ public final class PresentOwners {
   }
 
   /** Returns the owner of a table or view; empty if that is not known. */
-  static String of(Securable planned, SparkSession session) {
+  public static String of(Securable planned, SparkSession session) {
     if (planned.kind() != Securable.Kind.TABLE || planned.owner().isEmpty()) {
       return planned.owner();
     }
-    return askOnce(
-        planned,
-        planned.owner(),
-        () -> {
-          CatalogPlugin catalog = Catalogs.get(planned.name().get(0), session);
-          String owner =
-              CatalogLookupResult.ownerOfTable(
-                  catalog, CatalogLookupResult.spelled(catalog, planned), session);
-          return owner == null ? planned.owner() : owner;
-        });
+    return askOnce(planned, planned.owner(), () -> CatalogEntry.load(planned, session).owner());
   }
 
   /** Returns the user whose rights apply to a view's query; null or empty for the reader. */
-  static String userOfView(CatalogTable planned, SparkSession session) {
+  public static String userOfView(CatalogTable planned, SparkSession session) {
+    if (IcebergViews.isDescription(planned)) {
+      return IcebergViews.userOf(planned);
+    }
+    Securable view = TableObjects.of(planned, session);
     String user = TableObjects.userOfView(planned);
-    if (user == null || !planned.identifier().catalog().forall(Catalogs.SESSION_CATALOG::equals)) {
-      return user;
+    // Only the metastore is known to store who has written the query.
+    if (user == null
+        || view.owner().isEmpty()
+        || !CatalogAdapter.extendsMetastore(Catalogs.get(view.name().get(0), session))) {
+      return null;
     }
     List<Object> query = query(planned);
     return askOnce(
@@ -121,7 +119,7 @@ public final class PresentOwners {
           });
     } catch (Exception error) {
       // A table that is gone gets Spark's own error. If the catalog fails, nobody is the owner.
-      return RequiredRights.mayExist(error) ? "" : plannedOwner;
+      return Catalogs.mayExist(error) ? "" : plannedOwner;
     }
   }
 }

@@ -1,4 +1,4 @@
-package org.libra.spark.rights;
+package org.libra.spark.owners;
 
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
@@ -15,9 +15,10 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalogs.NameRules;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
-import org.libra.spark.compat.TableFormats;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
@@ -69,7 +70,8 @@ public final class OwnedObjects {
   }
 
   private void searchCatalog(String name) throws Exception {
-    if (Catalogs.get(name, session) instanceof SupportsNamespaces catalog) {
+    if (Catalogs.get(name, session) instanceof SupportsNamespaces catalog
+        && CatalogAdapter.of(catalog) != CatalogAdapter.NONE) {
       for (String[] namespace : catalog.listNamespaces()) {
         searchSchema(catalog, namespace);
       }
@@ -77,17 +79,19 @@ public final class OwnedObjects {
   }
 
   private void searchSchema(SupportsNamespaces catalog, String[] namespace) {
-    Securable schema = Securable.table(catalog, Identifier.of(namespace, ""), null).parent();
+    Securable schema = Securable.schema(catalog, List.of(namespace));
     add(schema, RecordSchemaOwner.ownerOf(schema, session), false);
     attempt(
         schema,
         () -> {
-          if (catalog.name().equals(Catalogs.SESSION_CATALOG)
-              && !TableFormats.isIcebergObject(catalog)) {
+          if (CatalogAdapter.extendsMetastore(catalog) && !CatalogAdapter.of(catalog).isIceberg()) {
             searchMetastore(catalog, namespace);
             return;
           }
           searchOneByOne(catalog, namespace);
+          if (CatalogAdapter.of(catalog).names != NameRules.NESTED) {
+            return;
+          }
           for (String[] inner : catalog.listNamespaces(namespace)) {
             if (inner.length > namespace.length) {
               searchSchema(catalog, inner);
@@ -130,13 +134,13 @@ public final class OwnedObjects {
           () ->
               add(
                   table,
-                  CatalogLookupResult.ownerOfTable(catalog, name, session),
+                  CatalogEntry.load(catalog, name, session).owner(),
                   viewNames.contains(name)));
     }
   }
 
   private void add(Securable object, String owner, boolean isView) {
-    if (isView && owner != null) {
+    if (isView && !owner.isEmpty()) {
       viewsByOwner.computeIfAbsent(owner, key -> new TreeSet<>()).add(object.fullName());
     }
     if (user.equals(owner)) {
@@ -151,7 +155,7 @@ public final class OwnedObjects {
     } catch (InterruptedException cancelled) {
       throw Errors.throwUnchecked(cancelled);
     } catch (Exception error) {
-      if (RequiredRights.mayExist(error)) {
+      if (Catalogs.mayExist(error)) {
         problems.add("Spark cannot read " + place + ": " + Errors.firstLine(error));
       }
     }

@@ -1,4 +1,4 @@
-package org.libra.spark.rights;
+package org.libra.spark.owners;
 
 import java.util.concurrent.Callable;
 import org.apache.spark.sql.SaveMode;
@@ -131,8 +131,7 @@ public record KeepOwnerOnReplace(SparkSession session) implements PlanRule {
             ? table.name()
             : plan instanceof ReplaceTableAsSelect table ? table.name() : null;
     if (name instanceof ResolvedIdentifier table) {
-      return find(
-          () -> CatalogLookupResult.ownerOfTable(table.catalog(), table.identifier(), session));
+      return find(() -> CatalogEntry.load(table.catalog(), table.identifier(), session).owner());
     }
     return null;
   }

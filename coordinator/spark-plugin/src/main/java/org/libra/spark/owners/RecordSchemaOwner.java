@@ -1,17 +1,19 @@
-package org.libra.spark.rights;
+package org.libra.spark.owners;
 
-import java.util.List;
 import java.util.Map;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.CreateNamespace;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.execution.command.CreateDatabaseCommand;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
@@ -35,7 +37,7 @@ public final class RecordSchemaOwner implements PlanRule {
     }
     if (plan instanceof CreateNamespace create
         && create.name() instanceof ResolvedNamespace schema
-        && schema.catalog().name().equals(Catalogs.SESSION_CATALOG)) {
+        && storeOf(schema.catalog()) == CatalogAdapter.Owners.CATALOG) {
       return create.copy(
           create.name(), create.ifNotExists(), create.properties().updated(OWNER, user));
     }
@@ -46,27 +48,42 @@ public final class RecordSchemaOwner implements PlanRule {
   }
 
   /** Returns the owner of a schema; null if that is not known. */
-  static String ownerOf(Securable schema, SparkSession session) {
+  public static String ownerOf(Securable schema, SparkSession session) {
     try {
-      return PresentOwners.ask(schema.name(), () -> ownerInCatalog(schema.name(), session));
+      return PresentOwners.ask(schema.name(), () -> storedOwner(schema, session));
     } catch (Exception notThere) {
       return null;
     }
   }
 
-  private static String ownerInCatalog(List<String> name, SparkSession session) throws Exception {
-    if (!(Catalogs.get(name.get(0), session) instanceof SupportsNamespaces catalog)) {
+  /** Returns who stores the owners of a catalog's schemas. */
+  static CatalogAdapter.Owners storeOf(CatalogPlugin catalog) {
+    CatalogAdapter adapter = CatalogAdapter.of(catalog);
+    return adapter.isIceberg() && CatalogAdapter.extendsMetastore(catalog)
+        ? CatalogAdapter.Owners.CATALOG
+        : adapter.schemaOwners;
+  }
+
+  private static String storedOwner(Securable schema, SparkSession session) throws Exception {
+    if (!(Catalogs.get(schema.name().get(0), session) instanceof SupportsNamespaces catalog)) {
       return null;
     }
-    Map<String, String> properties = catalog.loadNamespaceMetadata(Catalogs.namespace(name));
-    return properties.getOrDefault(OWNER, properties.get(SupportsNamespaces.PROP_OWNER));
+    return switch (storeOf(catalog)) {
+      case CATALOG -> {
+        Map<String, String> properties =
+            catalog.loadNamespaceMetadata(Catalogs.namespace(schema.name()));
+        yield properties.getOrDefault(OWNER, properties.get(SupportsNamespaces.PROP_OWNER));
+      }
+      case LIBRA -> Grants.current().recordedOwner(schema, "");
+      case NOBODY -> null;
+    };
   }
 
   /**
    * Returns whether the user owns the schema that contains the object. A schema's owner owns
    * everything in it.
    */
-  static boolean isOwnerOfSchema(RequiredRight need, SparkSession session) {
+  public static boolean isOwnerOfSchema(RequiredRight need, SparkSession session) {
     Securable object = need.object();
     boolean isInSchema =
         (object.kind() == Securable.Kind.TABLE && object.name().size() > 2)

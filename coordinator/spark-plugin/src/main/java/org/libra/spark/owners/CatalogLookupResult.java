@@ -1,7 +1,6 @@
-package org.libra.spark.rights;
+package org.libra.spark.owners;
 
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
@@ -14,6 +13,8 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalogs.NameRules;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.TableFormats;
@@ -44,19 +45,29 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners, Lis
     boolean isTable = object.kind() == Securable.Kind.TABLE;
     Securable schema = isTable ? object.parent() : object;
     String[] namespace = Catalogs.namespace(schema.name());
-    if (name.get(0).equals(Catalogs.SESSION_CATALOG) && namespace.length > 1) {
+    NameRules rules = CatalogAdapter.of(catalog).names;
+    if (name.size() > 1 && rules.ambiguity(name, isTable).isPresent()) {
+      return new CatalogLookupResult(true, List.of(), name);
+    }
+    if (rules == NameRules.METASTORE && namespace.length > 1) {
       return new CatalogLookupResult(false, List.of(), object.name());
     }
     List<Grants.Grant> owners = new ArrayList<>();
     boolean exists = true;
     try {
       if (isTable) {
-        addOwner(ownerOfTable(catalog, spelled(catalog, object), session), object, owners);
+        CatalogEntry entry = CatalogEntry.load(object, session);
+        // A branch or a metadata table has no grants of its own.
+        exists = entry.object().name().size() == name.size();
+        if (exists) {
+          name = entry.object().name();
+          addOwner(entry.owner(), entry.object(), owners);
+        }
       } else if (namespace.length > 0 && catalog instanceof SupportsNamespaces schemas) {
         exists = schemas.namespaceExists(namespace);
       }
     } catch (Exception error) {
-      exists = RequiredRights.mayExist(error);
+      exists = Catalogs.mayExist(error);
     }
     if (namespace.length > 0) {
       addOwner(RecordSchemaOwner.ownerOf(schema, session), schema, owners);
@@ -70,37 +81,35 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners, Lis
    */
   public static GrantMessages.ObjectInfo lookUpObjectOf(GrantMessages.Grant grant) {
     SparkSession session = SparkSession.getDefaultSession().get();
-    return session.withActive(() -> lookUp(Securable.of(grant), session)).toMessage();
+    return session
+        .withActive(() -> lookUp(resolve(Securable.of(grant), session), session))
+        .toMessage();
   }
 
-  /** Returns the owner of a table or view; null or empty if the catalog does not record one. */
-  static String ownerOfTable(CatalogPlugin catalog, Identifier table, SparkSession session)
-      throws NoSuchTableException, NoSuchNamespaceException {
-    if (TableObjects.isInMetastore(catalog, table, session.sessionState().catalog())) {
-      return ownerOfTable(Catalogs.inMetastore(table), session);
+  /** Takes a name as a user has written it. An empty first part means the default catalog. */
+  private static Securable resolve(Securable written, SparkSession session) {
+    if (!written.isInCatalog()) {
+      return written;
     }
-    if (catalog instanceof ViewCatalog views && views.viewExists(table)) {
-      return TableObjects.ownerOfView(views, table);
+    List<String> name = new ArrayList<>(written.name());
+    if (name.get(0).isEmpty()) {
+      name.set(0, session.sessionState().catalogManager().currentCatalog().name());
     }
-    // Another session may have changed the owner of a table that this catalog has cached.
-    ((TableCatalog) catalog).invalidateTable(table);
-    return ((TableCatalog) catalog).loadTable(table).properties().get(TableCatalog.PROP_OWNER);
+    return new ObjectNames(session).object(written.kind(), name);
   }
 
   /** Returns the columns of a table or view; none if it does not exist. */
-  static StructType columnsOf(Securable table, SparkSession session) {
+  public static StructType columnsOf(Securable table, SparkSession session) {
     try {
       CatalogPlugin catalog = Catalogs.get(table.name().get(0), session);
-      Identifier name = spelled(catalog, table);
-      if (!catalog.name().equals(Catalogs.SESSION_CATALOG)
-          && catalog instanceof ViewCatalog views
-          && views.viewExists(name)) {
-        return TableFormats.viewColumns(views, name);
+      Identifier name = Catalogs.identifier(table.name());
+      if (CatalogAdapter.of(catalog).isIceberg() && ((ViewCatalog) catalog).viewExists(name)) {
+        return TableFormats.icebergView(catalog, name).orElseThrow().columns();
       }
       return CatalogV2Util.v2ColumnsToStructType(
           ((TableCatalog) catalog).loadTable(name).columns());
     } catch (Exception error) {
-      if (RequiredRights.mayExist(error)) {
+      if (Catalogs.mayExist(error)) {
         throw Errors.throwUnchecked(error);
       }
       return new StructType();
@@ -108,27 +117,9 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners, Lis
   }
 
   /** Returns the owner of a table or view in Spark's own catalog. */
-  static String ownerOfTable(TableIdentifier table, SparkSession session)
+  public static String ownerOfTable(TableIdentifier table, SparkSession session)
       throws NoSuchTableException, NoSuchNamespaceException {
     return TableObjects.owner(session.sessionState().catalog().getTableMetadata(table));
-  }
-
-  /**
-   * Returns a table's name as its catalog spells it. Grants use lower case, but some catalogs are
-   * case-sensitive.
-   */
-  static Identifier spelled(CatalogPlugin catalog, Securable object)
-      throws NoSuchNamespaceException {
-    Identifier table = Catalogs.identifier(object.name());
-    if (catalog.name().equals(Catalogs.SESSION_CATALOG)
-        || !(catalog instanceof TableCatalog tables)
-        || tables.tableExists(table)) {
-      return table;
-    }
-    return Arrays.stream(tables.listTables(table.namespace()))
-        .filter(other -> other.name().equalsIgnoreCase(table.name()))
-        .findFirst()
-        .orElse(table);
   }
 
   private static void addOwner(String owner, Securable object, List<Grants.Grant> owners) {

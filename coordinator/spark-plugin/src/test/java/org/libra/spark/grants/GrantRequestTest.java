@@ -1,4 +1,4 @@
-package org.libra.spark.administration;
+package org.libra.spark.grants;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;

@@ -1,4 +1,4 @@
-package org.libra.spark.rights;
+package org.libra.spark.owners;
 
 import java.util.List;
 import org.apache.spark.SparkConf;
@@ -9,7 +9,6 @@ import org.apache.spark.sql.catalyst.plans.logical.TruncateTable;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
-import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.Reflection;
@@ -71,7 +70,9 @@ public record RecordUserInTableFormats(SparkSession session) implements PlanRule
     String kept =
         KeepOwnerOnReplace.wouldGainRights()
             ? null
-            : TableObjects.ownerOfView((ViewCatalog) view.catalog(), view.identifier());
+            : TableFormats.icebergView(view.catalog(), view.identifier())
+                .map(it -> it.properties().get(TableCatalog.PROP_OWNER))
+                .orElse(null);
     String owner = kept == null ? user() : kept;
     Map<String, String> properties = Reflection.callGetterChain(create, "properties");
     for (String key : List.of(TableCatalog.PROP_OWNER, METASTORE_OWNER)) {
