@@ -3,6 +3,7 @@
 //! The store is behind a proxy that can hold a request back. So a fault hits a commit at a chosen step, not by luck.
 
 mod cancels;
+mod extensions;
 mod locks;
 mod lost_writes;
 mod pairs;
@@ -16,6 +17,7 @@ use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::report::Report;
 pub use cancels::cancel_inserts;
+pub use extensions::stop_writes_of_an_extension;
 pub(super) use lost_writes::LostWrites;
 pub use lost_writes::recover_commits;
 use site::Site;

@@ -133,6 +133,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
 
   @Override
   public OutputCommitter setupCommitter(TaskAttemptContext context) {
+    Committers.replaceManifestCommitter(new Path(table), context.getConfiguration());
     OutputCommitter found =
         TableSettings.usesCloudCommitters()
             ? orThrow(

@@ -42,6 +42,8 @@ public final class IcebergCommits extends SparkStrategy {
   private static final Set<String> REFUSALS =
       Set.of(
           "org.apache.iceberg.exceptions.CommitFailedException",
+          "org.apache.iceberg.exceptions.ForbiddenException",
+          "org.apache.iceberg.exceptions.NotAuthorizedException",
           "org.apache.iceberg.exceptions.ValidationException");
 
   /** The writes that this strategy has wrapped. Weak keys are compared by identity. */

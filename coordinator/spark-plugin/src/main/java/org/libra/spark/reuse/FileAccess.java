@@ -53,6 +53,9 @@ final class FileAccess {
       }
     } catch (IOException error) {
       throw new NotReusable("Spark cannot read one of its files");
+    } catch (RuntimeException | LinkageError error) {
+      // A table format can have its own client for a store, so the query may work without Hadoop's.
+      throw new NotReusable("Hadoop has no working file system to check the access to its files");
     }
   }
 

@@ -16,13 +16,17 @@ import scala.jdk.javaapi.CollectionConverters;
  * setting that is not known here is part of the key.
  */
 final class KeySettings {
-  /** The settings that differ between equal servers, and the switch for reuse itself. */
+  /**
+   * The settings that differ between equal servers, Delta's note of a session's last commit, and
+   * the switch for reuse itself.
+   */
   private static final Pattern IGNORED_SETTINGS =
       Pattern.compile(
           "spark[.](app[.](id|name|startTime|submitTime|attempt[.]id|initial[.].*)"
               + "|driver[.](host|port|bindAddress|appUIAddress)|ui[.](port|proxyBase)"
               + "|connect[.](grpc[.]binding[.].*|authenticate[.]token)"
               + "|kubernetes[.](driver[.](pod[.]name|label[.].*)|executor[.]podNamePrefix)"
+              + "|databricks[.]delta[.]lastCommitVersionInSession"
               + "|.*Env[.]SPARK_LIBRA_SECRET"
               + "|yarn[.]app[.].*|.*AmIpFilter[.].*|local[.]dir|libra[.]reuseResults)");
 

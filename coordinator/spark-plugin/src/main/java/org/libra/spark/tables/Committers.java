@@ -29,6 +29,21 @@ public final class Committers {
   private Committers() {}
 
   /**
+   * Gives a job Hadoop's classic committer in place of the manifest committer, which Hadoop chooses
+   * by itself for GCS and ABFS. The plug-in cannot keep the old files of an OVERWRITE with that
+   * one.
+   */
+  public static void replaceManifestCommitter(Path table, Configuration job) {
+    String key = PathOutputCommitterFactory.COMMITTER_FACTORY_CLASS;
+    String ofScheme =
+        PathOutputCommitterFactory.COMMITTER_FACTORY_SCHEME + "." + table.toUri().getScheme();
+    String factory = job.getTrimmed(job.getTrimmed(key, "").isEmpty() ? ofScheme : key, "");
+    if (factory.startsWith("org.apache.hadoop.") && factory.endsWith("ManifestCommitterFactory")) {
+      job.set(key, FileOutputCommitterFactory.class.getName());
+    }
+  }
+
+  /**
    * Returns the committer that Spark's commit protocol for object stores would use. If the job must
    * use Hadoop's default committer instead, this configures the job for it and returns null.
    *

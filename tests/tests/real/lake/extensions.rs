@@ -1,0 +1,61 @@
+//! Libra beside extensions of Spark that commit writes themselves. Privileges are off.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use libra_tests::harness::{Lake, Libra, SparkBuilder};
+use libra_tests::scenarios::lake::stop_writes_of_an_extension;
+
+const TURBO: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../coordinator/spark-plugin/src/test/java/example/turbo/TurboExtension.java"
+);
+const COMET: &str = "org.apache.datafusion:comet-spark-spark4.1_2.13:1.2.0";
+
+async fn check(lake: &Lake, spark: SparkBuilder, take_over: &str) -> Result<()> {
+    let mut spark = spark.start().await?;
+    let node = Libra::on(&spark.address()).start().await?;
+    stop_writes_of_an_extension(lake, &mut spark, &node, take_over).await
+}
+
+#[tokio::test]
+async fn long_real_a_write_that_an_extension_takes_over_is_never_repeated() -> Result<()> {
+    let classes = tempfile::tempdir()?;
+    let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
+    let compiled = Command::new("javac")
+        .args(["--release", "17", "-proc:none", "-cp"])
+        .arg(format!("{home}/jars/*"))
+        .arg("-d")
+        .args([classes.path(), Path::new(TURBO)])
+        .status()?;
+    ensure!(compiled.success(), "javac ended with {compiled}");
+    let lake = Lake::start().await?;
+    let extensions = "io.delta.sql.DeltaSparkSessionExtension,example.turbo.TurboExtension";
+    let spark = lake
+        .spark()
+        .class_path(classes.path())
+        .conf("spark.sql.extensions", extensions);
+    check(&lake, spark, "SET spark.afterburner.rule = v2").await
+}
+
+#[tokio::test]
+async fn long_real_a_write_that_comet_takes_over_is_never_repeated() -> Result<()> {
+    let jar = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/jar.sh"))
+        .arg(COMET)
+        .stderr(Stdio::inherit())
+        .output()?;
+    ensure!(jar.status.success(), "{COMET} was not downloaded");
+    let lake = Lake::start().await?;
+    let shuffle = "org.apache.spark.sql.comet.execution.shuffle.CometShuffleManager";
+    let spark = lake
+        .spark()
+        .class_path(Path::new(String::from_utf8(jar.stdout)?.trim()))
+        .conf("spark.plugins", "org.apache.spark.CometPlugin")
+        .conf("spark.shuffle.manager", shuffle)
+        .conf("spark.memory.offHeap.enabled", "true")
+        .conf("spark.memory.offHeap.size", "512m")
+        // The test counts the rows with Iceberg's own reader.
+        .conf("spark.comet.scan.icebergNative.enabled", "false");
+    check(&lake, spark, "SET spark.comet.write.iceberg.enabled = true").await
+}
