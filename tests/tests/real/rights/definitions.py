@@ -1,10 +1,12 @@
 """A reader cannot change what another user's view means. The plug-in's own tests have more cases; these use the ports.
 
-The coordinator has `spark.sql.columnNameOfCorruptRecord: bad` in `spark.config`.
+The coordinator has `spark.sql.columnNameOfCorruptRecord: bad` and `spark.sql.catalog.unused.sesame: MARKED` in `spark.config`.
 """
 
 import pyspark
 from pyspark.sql import SparkSession
+from pyspark.sql.connect import plan, proto
+from pyspark.sql.connect.dataframe import DataFrame
 from libra_kit import DENIED, fails, run_cases, wait_until
 from libra_kit.users import call, remote, session, shell, through_all_ports
 
@@ -46,8 +48,33 @@ def a_table_of_a_database_takes_only_tuning_as_options():
     fails(lambda: BOB("SELECT * FROM crm.remote WITH ('sessionInitStatement' = 'VALUES 1')"), DENIED, "option")
 
 
+def the_options_of_a_catalog_are_hidden():
+    key = "spark.sql.catalog.unused.sesame"
+    assert session("admin").conf.get(key) == "MARKED"
+    spark = session("bob")
+    by_prefix = proto.ConfigRequest.Operation(get_all=proto.ConfigRequest.GetAll(prefix="spark.sql.catalog.unused."))
+    shown = [spark.conf.get(key), spark.conf.get(key, None), spark.conf.get(key, "x"), spark.conf.getAll[key]]
+    shown += [spark.client.config(by_prefix).pairs[0][1]] + [dict(run("SET"))[key] for run in USERS["bob"]]
+    assert set(shown) == {"*********(redacted)"}, shown
+
+
+def clear_cache_leaves_the_entries_of_others():
+    alice, bob = session("alice"), session("bob")
+    alice.catalog.cacheTable("crm.pay")
+    own = bob.range(7).cache()
+    bob.catalog.clearCache()
+    nested = DataFrame(plan.ClearCache(), bob).limit(1)
+    fails(nested.collect, DENIED, "clearCache")
+    assert alice.catalog.isCached("crm.pay") and not own.storageLevel.useMemory
+    alice.catalog.clearCache()
+    assert not alice.catalog.isCached("crm.pay")
+
+
 def the_operators_default_holds_for_users():
+    fails(lambda: session("bob").conf.unset(CORRUPT), DENIED, f"unset {CORRUPT}")
     for run in USERS["bob"]:
+        run(f"RESET {CORRUPT}")
+        fails(lambda: run(f"SET {CORRUPT} = _corrupt_record"), DENIED, CORRUPT)
         assert run(f"SET {CORRUPT}") == [(CORRUPT, "bad")]
         assert run("SELECT * FROM crm.names") == [(1, "ann")]
 
@@ -105,6 +132,8 @@ def cases():
         locked_settings_are_refused_on_each_way,
         a_program_may_begin_with_static_settings,
         a_table_of_a_database_takes_only_tuning_as_options,
+        the_options_of_a_catalog_are_hidden,
+        clear_cache_leaves_the_entries_of_others,
         the_operators_default_holds_for_users,
         only_its_creator_drops_a_global_temporary_view,
         a_setting_from_before_rights_were_on_is_refused,

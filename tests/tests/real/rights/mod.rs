@@ -82,8 +82,11 @@ async fn real_drivers_and_agents_name_their_user_through_a_proxy() -> Result<()>
 async fn real_rights_hold_on_all_ports_and_after_a_restore() -> Result<()> {
     let spark = start_spark().await?;
     let address = spark.address();
-    let node =
-        || Libra::on(&address).set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad");
+    let node = || {
+        Libra::on(&address)
+            .set("spark.config.spark.sql.columnNameOfCorruptRecord", "bad")
+            .set("spark.config.spark.sql.catalog.unused.sesame", "MARKED")
+    };
     let (old, tokens) = run_with_rights(node(), "real/rights/ports.py", &["--short"]).await?;
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("backup").display().to_string();

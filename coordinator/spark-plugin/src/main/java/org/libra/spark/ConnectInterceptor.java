@@ -27,7 +27,9 @@ import org.libra.spark.policies.RedactingServerCall;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.SessionStates;
+import org.libra.spark.settings.HideCatalogSettings;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.streams.RunningStreams;
 import org.libra.spark.tables.IgnoreCommitProtocolSetting;
@@ -132,7 +134,8 @@ final class ConnectInterceptor implements ServerInterceptor {
     String pool = headers.get(Protocol.POOL_HEADER);
     String user = headers.get(Protocol.USER_HEADER);
     boolean cancelJobs = headers.containsKey(Protocol.CANCEL_JOBS_ONLY_HEADER);
-    RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(call);
+    HideCatalogSettings.InResponses<Q, A> hidingCall = new HideCatalogSettings.InResponses<>(call);
+    RedactingServerCall<Q, A> redactingCall = new RedactingServerCall<>(hidingCall);
     IgnoreCommitProtocolSetting.WarningServerCall<Q, A> notingCall =
         new IgnoreCommitProtocolSetting.WarningServerCall<>(redactingCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
@@ -147,6 +150,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (isRefused) {
           return;
         }
+        message = (Q) ClearOwnCache.asSql(message);
         VisibleChanges.onRequest(message);
         redactingCall.onRequest(message);
         RequestContext.clearThread();
@@ -178,6 +182,7 @@ final class ConnectInterceptor implements ServerInterceptor {
               new Metadata());
           return;
         }
+        hidingCall.onRequest(message, caller);
         SessionSettings.onRequest(message, headers);
         ResultReuse.onRequest(message, headers, pool);
         super.onMessage(message);

@@ -32,7 +32,11 @@ import org.libra.spark.rights.FilterTableLists;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.FindPreemptibleStages;
 import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
+import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.NoteCachedPlans;
+import org.libra.spark.settings.HideCatalogSettings;
+import org.libra.spark.settings.KeepLockedSettings;
+import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.streams.RefuseHiddenWrites;
 import org.libra.spark.streams.StreamWatcher;
 import org.libra.spark.tables.AddTableLocks;
@@ -91,6 +95,7 @@ final class LibraExtensions {
   private static void installForServer(SparkSessionExtensions extensions, SparkContext context) {
     configure(context);
     keepSentResponses(context.conf());
+    SessionSettings.findExtensions(context);
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
     SparkThreads.startNewThreadForEachFlow();
@@ -133,6 +138,10 @@ final class LibraExtensions {
     shareTables(hooks);
     // This comes last, because a result key describes the plan that the rules above have made.
     ResultReuse.install(hooks);
+    // These replace commands that the rules above must see as they were written.
+    hooks.beforeExecution(HideCatalogSettings::new);
+    hooks.beforeExecution(KeepLockedSettings::new);
+    hooks.beforeExecution(ClearOwnCache::new);
     hooks.beforeExecution(NoteCachedPlans::new);
   }
 

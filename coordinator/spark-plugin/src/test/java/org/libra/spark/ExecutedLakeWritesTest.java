@@ -11,13 +11,16 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import org.apache.hadoop.fs.LocalFileSystem;
+import org.apache.spark.SparkEnv;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.NeedsLake;
 
@@ -116,6 +119,24 @@ class ExecutedLakeWritesTest {
             "CREATE TABLE " + table + "2" + using + QUERY,
             "REPLACE TABLE " + table + using + QUERY)) {
       assertEquals("none", changesOf(session, sql, "bad row"), sql);
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({"spark_catalog, d", "ice, ice.db.i"})
+  void aWriteIntoACatalogWithoutAnAdapterIsNotGuarded(String catalog, String table) {
+    Session session = server.session("admin");
+    String key = CatalogAdapter.adapterKey(catalog);
+    SparkEnv.get().conf().set(key, "none");
+    try {
+      for (String sql :
+          List.of(
+              "INSERT INTO " + table + " " + QUERY,
+              "DELETE FROM " + table + " WHERE " + FAILING + " = 1")) {
+        assertEquals("possible", changesOf(session, sql, "bad row"), sql);
+      }
+    } finally {
+      SparkEnv.get().conf().remove(key);
     }
   }
 

@@ -9,6 +9,7 @@ import example.turbo.TurboExtension;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import org.apache.spark.sql.connector.catalog.DelegatingCatalogExtension;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -22,6 +23,8 @@ import org.libra.spark.ServerWithRights.Session;
  */
 class ExecutedWritesTest {
   private static ServerWithRights server;
+
+  public static final class OwnCatalog extends DelegatingCatalogExtension {}
 
   @BeforeAll
   static void start(@TempDir Path warehouse) {
@@ -87,6 +90,13 @@ class ExecutedWritesTest {
       assertEquals("none", changesOf(session, sql, "bad row"), sql);
     }
     session.run("CLEAR CACHE");
+  }
+
+  @Test
+  void aWriteIntoACatalogWithoutAnAdapterIsNotGuarded() {
+    Session session = server.session("admin");
+    session.spark().conf().set("spark.sql.catalog.spark_catalog", OwnCatalog.class.getName());
+    assertEquals("possible", changesOf(session, "INSERT INTO t " + QUERY, "bad row"));
   }
 
   /** Hadoop has this setting by default for the schemes gs, abfs and abfss. */

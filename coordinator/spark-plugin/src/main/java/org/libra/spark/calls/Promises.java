@@ -5,6 +5,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.regex.Pattern;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.libra.spark.compat.DeltaLogStore;
@@ -16,6 +17,7 @@ import org.libra.spark.protocol.PromiseReport;
 import org.libra.spark.reuse.UnknownExtensions;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.CoreScheduler;
+import org.libra.spark.settings.HideCatalogSettings;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.TableSettings;
 import scala.Tuple2;
@@ -25,6 +27,12 @@ import scala.Tuple2;
  * "Two writers lose no rows". The checks use the server's settings and its past writes.
  */
 final class Promises {
+  private static final Pattern SECRET_KEY =
+      Pattern.compile(
+          "(?i).*(secret|password|credential|token|authorization|(api|private)[._-]?key|sas-token[.].*|connection-string.*)");
+  private static final Pattern SECRET_IN_URL =
+      Pattern.compile("(?i)(password|pwd|token)=|://[^/@]+:[^/@]+@");
+
   private static final String WRITERS = "Two writers lose no rows";
   private static final String OVERWRITE = "A failed OVERWRITE keeps the old rows";
   private static final String CANCEL = "A cancelled write has written nothing";
@@ -120,13 +128,31 @@ final class Promises {
             || Arrays.stream(conf.getAll())
                 .anyMatch(
                     it -> it._1().matches(".*(secret[.]key|secret-access-key|account[.]key.*)"));
-    return hasKey
-        ? new PromiseReport(
+    if (hasKey) {
+      return new PromiseReport(
+          RIGHTS,
+          "off",
+          "an object store key is in Spark's settings or environment, which all sessions share",
+          "use an IAM role or a credentials file instead (deploy/docs/production.md)");
+    }
+    List<String> secrets =
+        Arrays.stream(conf.getAll())
+            .filter(it -> HideCatalogSettings.isHidden(it._1()))
+            .filter(
+                it ->
+                    SECRET_KEY.matcher(it._1()).matches() || SECRET_IN_URL.matcher(it._2()).find())
+            .map(it -> it._1())
+            .sorted()
+            .toList();
+    return secrets.isEmpty()
+        ? new PromiseReport(RIGHTS, "holds", "", "")
+        : new PromiseReport(
             RIGHTS,
-            "off",
-            "an object store key is in Spark's settings or environment, which all sessions share",
-            "use an IAM role or a credentials file instead (deploy/docs/production.md)")
-        : new PromiseReport(RIGHTS, "holds", "", "");
+            "limited",
+            "a catalog's secret is in Spark's settings ("
+                + String.join(", ", secrets)
+                + "). Libra hides it, but a user with CODE can read it",
+            "grant CODE only to users who may use the catalog's account");
   }
 
   private void checkCommitters(SparkConf conf) {

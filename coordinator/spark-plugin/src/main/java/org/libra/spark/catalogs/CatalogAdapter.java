@@ -9,6 +9,7 @@ import java.util.TreeMap;
 import java.util.function.Supplier;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkEnv;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogExtension;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
@@ -107,6 +108,12 @@ public enum CatalogAdapter {
   /** Returns the adapter of a session's catalog; {@link #NONE} if there is no such catalog. */
   public static CatalogAdapter of(String catalog, SparkSession session) {
     return Catalogs.find(catalog, session).map(CatalogAdapter::of).orElse(NONE);
+  }
+
+  /** Returns the adapter of the catalog that a table's record names, in the active session. */
+  public static CatalogAdapter of(CatalogTable table) {
+    String catalog = table.identifier().catalog().getOrElse(() -> Catalogs.SESSION_CATALOG);
+    return of(catalog, SparkSession.active());
   }
 
   /** Returns the adapters of the catalogs in a server's settings, by name. Connects to none. */

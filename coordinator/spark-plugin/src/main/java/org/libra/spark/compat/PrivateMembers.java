@@ -5,6 +5,8 @@ import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
+import java.util.function.Predicate;
+import java.util.stream.Collectors;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter;
 import org.apache.spark.SparkConf;
@@ -57,6 +59,21 @@ public final class PrivateMembers {
   public static List<CachedData> cachedData(CacheManager cache) {
     Seq<CachedData> entries = Reflection.read(cache, "cachedData");
     return CollectionConverters.asJava(entries);
+  }
+
+  /** Removes entries from Spark's cache. Spark's API would plan each again, as the caller. */
+  public static void uncache(CacheManager cache, Predicate<CachedData> isRemoved) {
+    synchronized (cache) {
+      Map<Boolean, List<CachedData>> entries =
+          cachedData(cache).stream().collect(Collectors.partitioningBy(isRemoved));
+      try {
+        Reflection.field(CacheManager.class, "cachedData")
+            .set(cache, CollectionConverters.asScala(entries.get(false)).toIndexedSeq());
+      } catch (ReflectiveOperationException error) {
+        throw Reflection.unknownVersion(CacheManager.class, error);
+      }
+      entries.get(true).forEach(it -> it.cachedRepresentation().cacheBuilder().clearCache(false));
+    }
   }
 
   /** Returns the names of the tables in a session's relation cache. */

@@ -100,6 +100,11 @@ public final class Grants {
     return mode != Mode.OFF || caller.hasReadOnlyToken();
   }
 
+  /** Returns whether privileges are enforced for this caller, who is no administrator. */
+  public boolean restricts(Caller caller) {
+    return isEnforcedFor(caller) && !caller.isAdmin();
+  }
+
   /** Returns whether a missing right stops a statement of this caller. */
   public boolean isEnforcedFor(Caller caller) {
     return mode == Mode.ON || caller.hasReadOnlyToken();

@@ -18,6 +18,7 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
@@ -74,15 +75,26 @@ final class TableStates {
       if (!(table.relation() instanceof HadoopFsRelation relation)) {
         throw NotReusable.unknown(table.relation().getClass());
       }
+      requireAdapter(table.catalogTable().map(CatalogAdapter::of));
       addRelation(relation);
       shortcut.addTable(table.catalogTable());
       CollectionConverters.asJava(relation.location().rootPaths()).forEach(shortcut::addFolder);
     } else if (leaf instanceof DataSourceV2Relation table) {
+      requireAdapter(table.catalog().map(CatalogAdapter::of));
       addRelation(table);
     } else if (leaf instanceof HiveTableRelation) {
       throw new NotReusable("it reads a table with Hive's reader");
     } else {
       throw NotReusable.unknown(leaf.getClass());
+    }
+  }
+
+  /**
+   * An unknown catalog may check each read, or give each user other rows. A path has no catalog.
+   */
+  private static void requireAdapter(Option<CatalogAdapter> adapter) {
+    if (adapter.contains(CatalogAdapter.NONE)) {
+      throw new NotReusable("it reads a catalog for which Libra has no adapter");
     }
   }
 

@@ -230,6 +230,13 @@ public final class RequiredRights {
     if (needs.isEmpty() || caller.isAdmin() || grants.mode == Grants.Mode.OFF) {
       return;
     }
+    for (String key : SessionSettings.lockedKeysOfLaunch(session)) {
+      refuse(
+          "use tables or files on a server that was launched with the locked setting "
+              + key
+              + " (open a session without it)",
+          caller);
+    }
     SessionSettings.restricted(session)
         .forEach(
             (key, verdict) -> {

@@ -15,6 +15,7 @@ import org.apache.spark.connect.proto.AddArtifactsRequest;
 import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
+import org.apache.spark.connect.proto.KeyValue;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.SQLExecution;
@@ -238,12 +239,13 @@ public record RightsCheck(SparkSession session) implements PlanRule {
   /** Returns what a caller lacks to change a setting: nothing, unless the setting is locked. */
   private static List<RequiredRight> needsToSet(
       String key, String value, Caller caller, SparkSession session) {
-    SettingRules.Verdict verdict = SessionSettings.judge(key, value, session);
+    SettingRules.Verdict verdict = SessionSettings.judgeChange(key, value, session);
     if (verdict.access() != SettingRules.Access.LOCKED || caller.isAdmin()) {
       return List.of();
     }
     return List.of(
-        RequiredRight.ofAdministrator(caller, "set " + key + ", which " + verdict.reason()));
+        RequiredRight.ofAdministrator(
+            caller, (value == null ? "unset " : "set ") + key + ", which " + verdict.reason()));
   }
 
   /**
@@ -281,13 +283,15 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     }
     // A request without a user is a coordinator's, which has checked the settings of a new session.
     if (request instanceof ConfigRequest config && !caller.name().isEmpty()) {
-      return config.getOperation().getSet().getPairsList().stream()
-          .flatMap(
-              it ->
-                  needsToSet(
-                      it.getKey(), it.getValue(), caller, SparkSession.getDefaultSession().get())
-                      .stream())
-          .toList();
+      SparkSession server = SparkSession.getDefaultSession().get();
+      List<RequiredRight> needs = new ArrayList<>();
+      for (KeyValue pair : config.getOperation().getSet().getPairsList()) {
+        needs.addAll(needsToSet(pair.getKey(), pair.getValue(), caller, server));
+      }
+      for (String key : config.getOperation().getUnset().getKeysList()) {
+        needs.addAll(needsToSet(key, null, caller, server));
+      }
+      return needs;
     }
     if (request instanceof ExecutePlanRequest execution
         && !ConnectPlanInspector.isPlainSql(execution.getPlan())) {

@@ -18,6 +18,7 @@ public record NoteCachedPlans(SparkSession session) implements PlanRule {
     if (CallStack.isComputingCacheKey()
         && !RefreshStaleCacheEntries.isRebuilding()
         && !CallStack.isInRefreshTable()) {
+      ClearOwnCache.note(plan, session);
       SessionStates.stateOf(session).ifPresent(state -> state.caches().note(plan));
     }
     return plan;

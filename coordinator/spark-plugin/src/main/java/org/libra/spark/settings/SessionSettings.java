@@ -7,6 +7,7 @@ import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
+import org.apache.spark.SparkContext;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.KeyValue;
 import org.apache.spark.internal.config.ConfigEntry;
@@ -53,11 +54,60 @@ public final class SessionSettings {
    * session can change, because Spark has its own answer for that.
    */
   public static Verdict judge(String key, String value, SparkSession session) {
-    Verdict verdict = SettingRules.ofSetting(key, session.sparkContext().hadoopConfiguration());
+    Verdict verdict = ServerRules.of(session.sparkContext()).judge(key);
     return verdict.access() != Access.ALLOWED
             && (isOfServer(key) || isConfigured(key, value, session))
         ? new Verdict(Access.ALLOWED, "")
         : verdict;
+  }
+
+  /** Call this before the first session exists, so that no uploaded jar counts as an extension. */
+  public static void findExtensions(SparkContext server) {
+    ServerRules.of(server);
+  }
+
+  /**
+   * Judges a request to change a setting. A locked key may only get the value that a new session
+   * has.
+   *
+   * @param value null to unset the key
+   */
+  public static Verdict judgeChange(String written, String value, SparkSession session) {
+    String key = keyOfSet(written);
+    Verdict verdict = ServerRules.of(session.sparkContext()).judge(key);
+    if (verdict.access() != Access.LOCKED || isOfServer(key)) {
+      return SettingRules.ALLOWED;
+    }
+    boolean changesNothing;
+    if (DEFAULTS.stream().anyMatch(it -> it.get(0).equals(key))) {
+      changesNothing = value != null && DEFAULTS.contains(List.of(key, value));
+    } else {
+      changesNothing =
+          value == null
+              ? !session.sparkContext().conf().contains(key)
+              : isConfigured(key, value, session);
+    }
+    return changesNothing ? SettingRules.ALLOWED : verdict;
+  }
+
+  /** Returns the key that Spark's SET really changes. */
+  private static String keyOfSet(String written) {
+    return switch (written) {
+      case "mapred.reduce.tasks", "mapreduce.job.reduces" -> SQLConf.SHUFFLE_PARTITIONS().key();
+      default -> written.replaceFirst("^hivevar:", "");
+    };
+  }
+
+  static boolean isLockedDefault(String key, String value, SparkSession session) {
+    return DEFAULTS.contains(List.of(key, value))
+        && ServerRules.of(session.sparkContext()).judge(key).access() == Access.LOCKED;
+  }
+
+  /**
+   * Returns the locked keys that a session has put into the configuration of its exclusive server.
+   */
+  public static List<String> lockedKeysOfLaunch(SparkSession session) {
+    return ServerRules.of(session.sparkContext()).lockedKeysOfLaunch();
   }
 
   /** Returns the session's settings that are locked or that block views, by key. */
@@ -90,7 +140,7 @@ public final class SessionSettings {
     if (ofServer != null) {
       return ofServer.equals(value);
     }
-    // RESET restores this value, even if a coordinator's default was another one.
+    // An administrator's RESET restores this value, even if a coordinator's default was another.
     ConfigEntry<?> entry = SQLConf$.MODULE$.getConfigEntry(key);
     Configuration hadoop = session.sparkContext().hadoopConfiguration();
     return value.equals(entry == null ? hadoop.getRaw(key) : entry.defaultValueString());

@@ -12,7 +12,6 @@ import java.util.Set;
 import java.util.regex.Pattern;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.spark.sql.internal.SQLConf$;
-import org.libra.spark.common.BoundedMaps;
 
 /**
  * Decides whether users may change a setting while rights are on. The rules are in the resource
@@ -36,9 +35,11 @@ public final class SettingRules {
 
   private record Rule(Pattern keys, Verdict verdict) {}
 
-  private static final Verdict ALLOWED = new Verdict(Access.ALLOWED, "");
-  private static final Verdict NOT_REVIEWED =
-      new Verdict(Access.LOCKED, "is newer than Libra's plug-in");
+  static final Verdict ALLOWED = new Verdict(Access.ALLOWED, "");
+  static final Verdict NOT_REVIEWED =
+      new Verdict(
+          Access.LOCKED,
+          "is unknown to Libra's plug-in, and is not in spark.libra.allowedSettings");
   private static final Verdict OF_HADOOP =
       new Verdict(Access.LOCKED, "replaces a setting of the server's Hadoop configuration");
 
@@ -48,9 +49,6 @@ public final class SettingRules {
   private static final List<Rule> RULES = readRules();
   static final Set<String> REVIEWED = Set.copyOf(lines("reviewed.txt"));
 
-  /** Each statement looks up all keys of its session, so the search in the rules is cached. */
-  private static final Map<String, Verdict> VERDICTS = BoundedMaps.withMaxSize(5_000);
-
   private SettingRules() {}
 
   /**
@@ -58,24 +56,19 @@ public final class SettingRules {
    *
    * @param hadoop the server's configuration. A key that it has is not a user's own variable
    */
-  public static Verdict ofSetting(String key, Configuration hadoop) {
-    return VERDICTS.computeIfAbsent(
-        key,
-        it -> {
-          Verdict verdict = byRule(key);
-          if (verdict != null) {
-            return verdict;
-          }
-          if (key.startsWith("spark.")) {
-            boolean isOfSpark =
-                key.matches("spark\\.(sql|connect)\\..*")
-                    && SQLConf$.MODULE$.containsConfigKey(key);
-            return isOfSpark && !REVIEWED.contains(key) ? NOT_REVIEWED : ALLOWED;
-          }
-          return Configuration.isDeprecated(key.trim()) || hadoop.getRaw(key) != null
-              ? OF_HADOOP
-              : ALLOWED;
-        });
+  static Verdict ofSetting(String key, Configuration hadoop) {
+    Verdict verdict = byRule(key);
+    if (verdict != null) {
+      return verdict;
+    }
+    if (key.startsWith("spark.")) {
+      boolean isOfSpark =
+          key.matches("spark\\.(sql|connect)\\..*") && SQLConf$.MODULE$.containsConfigKey(key);
+      return isOfSpark && !REVIEWED.contains(key) ? NOT_REVIEWED : ALLOWED;
+    }
+    return Configuration.isDeprecated(key.trim()) || hadoop.getRaw(key) != null
+        ? OF_HADOOP
+        : ALLOWED;
   }
 
   /** Judges an option of a reader, a writer or a table. Spark passes options to Hadoop too. */
@@ -86,14 +79,24 @@ public final class SettingRules {
 
   /** Returns the verdict of the first rule that matches; null if none does. */
   static Verdict byRule(String key) {
-    // Hadoop trims its keys.
-    String name = HADOOP_PREFIX.matcher(key.trim()).replaceFirst("").trim();
+    String name = withoutHadoopPrefix(key);
     for (Rule rule : RULES) {
       if (rule.keys().matcher(name).matches()) {
         return rule.verdict();
       }
     }
     return null;
+  }
+
+  static String withoutHadoopPrefix(String key) {
+    // Hadoop trims its keys.
+    return HADOOP_PREFIX.matcher(key.trim()).replaceFirst("").trim();
+  }
+
+  /** Compiles a pattern in which {@code *} matches any text, and case is ignored. */
+  static Pattern glob(String pattern) {
+    String regex = Pattern.quote(pattern).replace("*", "\\E.*\\Q");
+    return Pattern.compile(regex, Pattern.CASE_INSENSITIVE | Pattern.DOTALL);
   }
 
   private static List<Rule> readRules() {
@@ -106,9 +109,7 @@ public final class SettingRules {
         String[] parts = line.substring(1).split("]", 2);
         verdict = new Verdict(sections.get(parts[0]), parts[1].strip());
       } else {
-        String regex = Pattern.quote(line).replace("*", "\\E.*\\Q");
-        rules.add(
-            new Rule(Pattern.compile(regex, Pattern.CASE_INSENSITIVE | Pattern.DOTALL), verdict));
+        rules.add(new Rule(glob(line), verdict));
       }
     }
     return rules;

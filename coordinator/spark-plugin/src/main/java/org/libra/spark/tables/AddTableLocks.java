@@ -25,6 +25,7 @@ import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationComm
 import org.apache.spark.sql.execution.datasources.RefreshResource;
 import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
@@ -227,7 +228,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     for (ResolvedIdentifier resolved : fields(command, ResolvedIdentifier.class)) {
       List<String> parts = Catalogs.fullName(resolved.catalog(), resolved.identifier());
       locked.needs(name(parts), true);
-      if (parts.size() == 3 && parts.get(0).equals(Catalogs.SESSION_CATALOG)) {
+      if (parts.size() == 3 && CatalogAdapter.extendsMetastore(resolved.catalog())) {
         locked.changes(Catalogs.inMetastore(resolved.identifier()));
       }
     }

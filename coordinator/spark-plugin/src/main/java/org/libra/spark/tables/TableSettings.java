@@ -3,8 +3,8 @@ package org.libra.spark.tables;
 import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.internal.SQLConf;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.locks.LockRegistries;
-import scala.Tuple2;
 
 /**
  * Configures Spark for concurrent use of tables. Values that the administrator has set are kept,
@@ -125,10 +125,15 @@ public final class TableSettings {
    * misses what others write meanwhile.
    */
   private static void refreshIcebergTables(SparkConf conf) {
-    for (Tuple2<String, String> setting : conf.getAllWithPrefix("spark.sql.catalog.")) {
-      if (setting._2().startsWith(ICEBERG_PACKAGE)) {
-        conf.setIfMissing("spark.sql.catalog." + setting._1() + ".cache-enabled", "false");
-      }
-    }
+    CatalogAdapter.configured(conf)
+        .forEach(
+            (name, adapter) -> {
+              String key = "spark.sql.catalog." + name;
+              // Iceberg's Spark catalog also has this cache around an implementation without an
+              // adapter.
+              if (adapter.isIceberg() || conf.get(key, "").startsWith(ICEBERG_PACKAGE)) {
+                conf.setIfMissing(key + ".cache-enabled", "false");
+              }
+            });
   }
 }

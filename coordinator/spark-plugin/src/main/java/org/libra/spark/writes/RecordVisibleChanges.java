@@ -29,15 +29,16 @@ import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.command.LeafRunnableCommand;
 import org.apache.spark.sql.execution.command.TruncateTableCommand;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
-import org.apache.spark.sql.execution.datasources.v2.V2SessionCatalog;
 import org.apache.spark.sql.internal.SQLConf;
 import org.libra.spark.cancel.CancellableWrite.Phase;
 import org.libra.spark.cancel.VisibleChanges;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.compat.TableFormats;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.TableSettings;
 import scala.Option;
@@ -137,8 +138,8 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
     String name = command.getClass().getSimpleName();
     if (isGuardedWrite(command)) {
       VisibleChanges.beginGuardedWrite();
-    } else if (command instanceof TruncateTable) {
-      // The table commits by itself, without a hook.
+    } else if (command instanceof TruncateTable || DeltaLogStore.isSingleCommitCommand(command)) {
+      // The table or its catalog commits by itself, without a hook.
       VisibleChanges.beginChange();
     } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)
         && !(command instanceof CreateDataSourceTableAsSelectCommand)) {
@@ -152,7 +153,9 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
       VisibleChanges.beginChange();
     } else if (command instanceof ExternalCommandExecutor external
         ? external.runner().getClass().getName().startsWith("org.libra.")
-        : isDelta(command) ? DeltaLogStore.isInstalled() : DDL.matcher(name).matches()) {
+        : TableFormats.isDeltaObject(command)
+            ? DeltaLogStore.isInstalled()
+            : DDL.matcher(name).matches()) {
       VisibleChanges.beginUnseenCommand();
     } else {
       VisibleChanges.beginChange();
@@ -186,18 +189,18 @@ public final class RecordVisibleChanges extends Rule<LogicalPlan> {
           || command instanceof AlterViewAsCommand;
     }
     if (target.get() instanceof ResolvedNamespace schema) {
-      return schema.catalog() instanceof V2SessionCatalog || isDelta(schema.catalog());
+      return Set.of(CatalogAdapter.HIVE, CatalogAdapter.DELTA)
+          .contains(CatalogAdapter.of(schema.catalog()));
     }
     return target.get() instanceof ResolvedIdentifier name
-        && name.catalog() instanceof V2SessionCatalog;
-  }
-
-  private static boolean isDelta(Object commandOrCatalog) {
-    return commandOrCatalog.getClass().getName().startsWith(DeltaLogStore.DELTA_PACKAGE);
+        && CatalogAdapter.of(name.catalog()) == CatalogAdapter.HIVE;
   }
 
   /** Returns whether the command changes nothing before a commit that the plug-in sees. */
   static boolean isGuardedWrite(LogicalPlan command) {
+    if (RegisterCancellableWrites.hasUnguardedCatalog(command)) {
+      return false;
+    }
     if (SparkClasses.FILE_WRITE_COMMANDS.contains(command.getClass().getSimpleName())) {
       return TableSettings.usesLibraCommitProtocol();
     }

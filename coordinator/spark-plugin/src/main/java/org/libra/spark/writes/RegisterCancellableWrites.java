@@ -1,8 +1,8 @@
 package org.libra.spark.writes;
 
 import java.util.List;
-import java.util.Locale;
 import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
+import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.CreateTableAsSelect;
 import org.apache.spark.sql.catalyst.plans.logical.DeleteFromTable;
 import org.apache.spark.sql.catalyst.plans.logical.InsertIntoStatement;
@@ -16,21 +16,30 @@ import org.apache.spark.sql.catalyst.plans.logical.V2CreateTableAsSelectPlan;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.catalyst.rules.Rule;
 import org.apache.spark.sql.execution.datasources.InsertIntoHadoopFsRelationCommand;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.SaveIntoDataSourceCommand;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.cancel.CancellableWrite.Phase;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalogs.CatalogAdapter.Commits;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.tables.AddTableLocks;
 import org.libra.spark.tables.TableSettings;
+import scala.Option;
 
 /**
  * Finds the operations that consist of one write, and tells {@link CancellableWrite} how they
  * commit.
  */
 public final class RegisterCancellableWrites {
+  /** The fields in which the write commands of Spark and Delta name their table. */
+  private static final List<String> TARGET_FIELDS =
+      List.of("catalogTable", "table", "tableDesc", "target");
+
   private RegisterCancellableWrites() {}
 
   /**
@@ -79,6 +88,9 @@ public final class RegisterCancellableWrites {
   }
 
   static Phase phaseOf(LogicalPlan command) {
+    if (hasUnguardedCatalog(command)) {
+      return Phase.COMMIT_NOT_TRACKED;
+    }
     if (command instanceof InsertIntoHadoopFsRelationCommand) {
       return TableSettings.usesLibraCommitProtocol()
           ? Phase.CHECKS_CANCEL_BEFORE_COMMIT
@@ -95,7 +107,7 @@ public final class RegisterCancellableWrites {
         : Phase.COMMIT_NOT_TRACKED;
   }
 
-  /** Returns the name of the class that commits a write; empty for other commands. */
+  /** Returns the class or package that commits a write; empty for other commands. */
   private static String writerOf(LogicalPlan command) {
     if (DeltaLogStore.isSingleCommitCommand(command)) {
       return command.getClass().getName();
@@ -108,9 +120,9 @@ public final class RegisterCancellableWrites {
     } else if (command instanceof DeleteFromTable delete) {
       return tableClassOf(delete.table());
     } else if (command instanceof CreateTableAsSelect create) {
-      return catalogClassOf(create.name(), create.tableSpec());
+      return packageOfFormat(create.name(), create.tableSpec());
     } else if (command instanceof ReplaceTableAsSelect replace) {
-      return catalogClassOf(replace.name(), replace.tableSpec());
+      return packageOfFormat(replace.name(), replace.tableSpec());
     }
     return "";
   }
@@ -122,14 +134,38 @@ public final class RegisterCancellableWrites {
   }
 
   /**
-   * Returns the class name of the catalog that creates a table. Returns "" if the table does not
-   * use the catalog's native format. Such a table is not created and filled in a single commit.
+   * Returns the package of the format that creates a table. Returns "" if the table does not use
+   * the catalog's native format. Such a table is not created and filled in a single commit.
    */
-  private static String catalogClassOf(LogicalPlan name, TableSpecBase table) {
-    String catalog =
-        name instanceof ResolvedIdentifier resolved ? resolved.catalog().getClass().getName() : "";
-    boolean isOwnFormat =
-        table.provider().forall(it -> catalog.contains("." + it.toLowerCase(Locale.ROOT) + "."));
-    return isOwnFormat ? catalog : "";
+  private static String packageOfFormat(LogicalPlan name, TableSpecBase table) {
+    CatalogAdapter adapter =
+        name instanceof ResolvedIdentifier it
+            ? CatalogAdapter.of(it.catalog())
+            : CatalogAdapter.NONE;
+    if (adapter == CatalogAdapter.DELTA && table.provider().forall("delta"::equalsIgnoreCase)) {
+      return DeltaLogStore.DELTA_PACKAGE;
+    }
+    return adapter.isIceberg() && table.provider().forall("iceberg"::equalsIgnoreCase)
+        ? TableSettings.ICEBERG_PACKAGE
+        : "";
+  }
+
+  /** Returns whether a write changes a table of a catalog whose commits Libra cannot guard. */
+  static boolean hasUnguardedCatalog(LogicalPlan command) {
+    return TARGET_FIELDS.stream().anyMatch(it -> isInUnguardedCatalog(Plans.field(command, it)));
+  }
+
+  private static boolean isInUnguardedCatalog(Object target) {
+    if (target instanceof Option<?> option) {
+      return option.isDefined() && isInUnguardedCatalog(option.get());
+    } else if (target instanceof CatalogTable table) {
+      return CatalogAdapter.of(table).commits == Commits.UNGUARDED;
+    } else if (target instanceof DataSourceV2Relation relation) {
+      return relation.catalog().exists(it -> CatalogAdapter.of(it).commits == Commits.UNGUARDED);
+    } else if (target instanceof LogicalRelation relation) {
+      return isInUnguardedCatalog(relation.catalogTable());
+    }
+    return target instanceof LogicalPlan plan
+        && plan.children().exists(it -> isInUnguardedCatalog(it));
   }
 }

@@ -34,6 +34,9 @@ class PromisesTest {
     "spark.sql.catalog.other=a.Catalog spark.sql.catalog.other.type=hadoop, , '', ''",
     "spark.hadoop.fs.s3a.secret.key=x, , off, Rights",
     "spark.hadoop.fs.azure.account.key.lake=x, , off, Rights",
+    ".credential=x, , limited, ice.credential",
+    ".uri=jdbc:mysql://ann:x@host/db, , limited, ice.uri",
+    ".token-refresh-enabled=true, , '', ''",
     ".s3.secret-access-key=x, , off, Rights",
   })
   void settingsLimitPromises(String settings, String logStoreProblem, String states, String words) {

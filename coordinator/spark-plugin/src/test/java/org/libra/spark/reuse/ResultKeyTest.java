@@ -10,6 +10,7 @@ import java.util.Map;
 import java.util.TreeMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.apache.spark.SparkConf;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
 import org.apache.spark.sql.catalyst.analysis.FunctionRegistry;
 import org.apache.spark.sql.classic.SparkSession;
@@ -65,6 +66,13 @@ class ResultKeyTest {
       assertEquals(List.of(), wrong);
       assertTrue(reused > 0.8 * examples.size(), refused.toString());
     }
+  }
+
+  @Test
+  void deltasNoteOfTheLastCommitIsNotInTheKey() {
+    SparkConf conf =
+        new SparkConf(false).set("spark.databricks.delta.lastCommitVersionInSession", "3");
+    assertEquals(Map.of(), KeySettings.ofServer(conf));
   }
 
   private static List<String> examples() {
