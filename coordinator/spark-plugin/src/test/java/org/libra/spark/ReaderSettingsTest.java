@@ -65,7 +65,7 @@ class ReaderSettingsTest {
   private static ServerWithRights server;
   private static String rows;
 
-  private record Change(String key, String value) {
+  record Change(String key, String value) {
     String sql() {
       return "SET `" + key + "` = `" + value + "`";
     }
@@ -247,7 +247,7 @@ class ReaderSettingsTest {
   }
 
   /** Returns values that Spark takes for a setting, other than its default. */
-  private static List<Change> changesOf(ConfigEntry<?> entry) {
+  static List<Change> changesOf(ConfigEntry<?> entry) {
     String present = String.valueOf((Object) new SQLConf().getConf(entry));
     Matcher choices = CHOICES.matcher(String.valueOf(rejection(entry, "no-such-value")));
     Stream<String> values;

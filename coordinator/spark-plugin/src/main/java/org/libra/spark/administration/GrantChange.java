@@ -15,6 +15,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogLookupResult;
+import org.libra.spark.policies.PolicyChecks;
 import org.libra.spark.protocol.GrantMessages;
 
 /**
@@ -81,6 +82,7 @@ record GrantChange(
             found.toMessage(),
             null,
             null);
-    return GrantRequest.execute(request, "SHOW GRANTS");
+    String[] rows = GrantRequest.execute(request, "SHOW GRANTS");
+    return isRevoke ? PolicyChecks.withWarnings(rows, object) : rows;
   }
 }

@@ -15,6 +15,7 @@ import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogEntry;
 import org.libra.spark.owners.OwnedObjects;
 import org.libra.spark.owners.PresentOwners;
+import org.libra.spark.policies.PolicyChecks;
 import org.libra.spark.rights.RequiredRights;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.tables.AddTableLocks;
@@ -48,6 +49,7 @@ final class OwnerChange {
     RightsCheck.requireOwnership(object, session);
     checkNewOwner();
     AddTableLocks.runLocked(object.name(), session, () -> alterLocked(object));
+    rows.addAll(PolicyChecks.warningsAbout(List.of(object)));
     return rows.toArray(String[]::new);
   }
 
@@ -94,6 +96,7 @@ final class OwnerChange {
                   object.name(), session, () -> reassignLocked(entry, oldOwner)));
     }
     entries.forEach(this::warnIfUnreadable);
+    rows.addAll(PolicyChecks.warningsAbout(List.copyOf(owned.objects)));
     return rows.toArray(String[]::new);
   }
 

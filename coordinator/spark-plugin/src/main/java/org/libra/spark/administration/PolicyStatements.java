@@ -26,7 +26,7 @@ import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogLookupResult;
 import org.libra.spark.owners.ObjectNames;
-import org.libra.spark.policies.VisibleRows;
+import org.libra.spark.policies.PolicyChecks;
 import org.libra.spark.protocol.GrantMessages;
 import org.libra.spark.rights.RightsCheck;
 
@@ -48,7 +48,8 @@ public final class PolicyStatements extends StatementParser {
           + " EXISTS] name ON TABLE table, or SHOW POLICIES [ON TABLE table] [FOR USER name]";
 
   private static final List<String> COLUMNS =
-      List.of("Table", "Policy", "Kind", "Columns", "Expression", "To", "Except", "Author");
+      List.of(
+          "Table", "Policy", "Kind", "Columns", "Expression", "To", "Except", "Author", "Problem");
 
   private final List<String> usersByKeyword = new ArrayList<>();
 
@@ -137,9 +138,7 @@ public final class PolicyStatements extends StatementParser {
     return Plans.command(
         "POLICY",
         (command, options) -> {
-          if (!action.startsWith("DROP")) {
-            VisibleRows.checkNewPolicy(policy, session);
-          }
+          Policy bound = action.startsWith("DROP") ? policy : PolicyChecks.bind(policy);
           GrantMessages.Request request =
               new GrantMessages.Request(
                   UUID.randomUUID().toString(),
@@ -149,9 +148,10 @@ public final class PolicyStatements extends StatementParser {
                   usersByKeyword,
                   false,
                   CatalogLookupResult.lookUp(policy.table(), session).toMessage(),
-                  new GrantMessages.PolicyChange(action, policy.toMessage()),
+                  new GrantMessages.PolicyChange(action, bound.toMessage()),
                   null);
-          return GrantRequest.execute(request, "SHOW POLICIES");
+          return PolicyChecks.withWarnings(
+              GrantRequest.execute(request, "SHOW POLICIES"), policy.table());
         });
   }
 
@@ -192,7 +192,8 @@ public final class PolicyStatements extends StatementParser {
     Caller user = name == null || name.equals(caller.name()) ? caller : grants.lookUpUser(name);
     List<Row> rows = new ArrayList<>();
     for (Policy policy : table == null ? grants.allPolicies : grants.policiesOn(table)) {
-      boolean isVisible = owns(caller, policy) || (user == caller && policy.names(caller));
+      boolean isOwner = owns(caller, policy);
+      boolean isVisible = isOwner || (user == caller && policy.names(caller));
       if (isVisible && (name == null || (policy.names(user) && !owns(user, policy)))) {
         rows.add(
             RowFactory.create(
@@ -203,13 +204,14 @@ public final class PolicyStatements extends StatementParser {
                 policy.expression(),
                 String.join(", ", policy.to()),
                 String.join(", ", policy.except()),
-                policy.author()));
+                policy.author(),
+                PolicyChecks.problemOf(policy, isOwner).orElse("")));
       }
     }
     if (grants.ranger != null) {
       rows.add(
           RowFactory.create(
-              "", "", "", "", "Warning: the policies of Ranger are not listed", "", "", ""));
+              "", "", "", "", "Warning: the policies of Ranger are not listed", "", "", "", ""));
     }
     return Plans.rows(rows, COLUMNS, session);
   }

@@ -70,6 +70,7 @@ final class Promises {
     }
     if (Grants.current().mode == Grants.Mode.ON) {
       all.addAll(checkRights(context.conf()));
+      all.addAll(PolicyReports.get());
     }
     Ranger ranger = Grants.current().ranger;
     if (ranger != null && !ranger.engineProblem().isEmpty()) {

@@ -1,14 +1,17 @@
 package org.libra.spark.common;
 
+import java.util.ArrayList;
 import java.util.List;
 import java.util.function.BiConsumer;
 import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.catalyst.expressions.Alias;
 import org.apache.spark.sql.catalyst.expressions.ExprId;
 import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.ExternalCommandRunner;
@@ -60,6 +63,48 @@ public final class Plans {
   /** Returns whether a node has an expression that matches, at any depth but not in subqueries. */
   public static boolean hasExpression(LogicalPlan node, Predicate<Expression> test) {
     return node.expressions().exists(it -> it.exists(test::test));
+  }
+
+  /** Returns an expression and all its parts, also those in its subqueries. */
+  public static List<Expression> allParts(Expression expression) {
+    List<Expression> parts = new ArrayList<>(CollectionConverters.asJava(expression.map(it -> it)));
+    for (Expression part : List.copyOf(parts)) {
+      if (part instanceof SubqueryExpression subquery) {
+        subquery
+            .plan()
+            .foreach(
+                node -> {
+                  node.expressions().foreach(it -> parts.addAll(allParts(it)));
+                  return null;
+                });
+      }
+    }
+    return parts;
+  }
+
+  /** Rewrites all parts of an expression from the leaves up, also those in its subqueries. */
+  public static Expression rewriteParts(Expression expression, UnaryOperator<Expression> rule) {
+    return expression.transformUp(
+        new PlanRewrite<Expression>(
+            part ->
+                part instanceof SubqueryExpression subquery
+                    ? (Expression) subquery.withNewPlan(rewriteParts(subquery.plan(), rule))
+                    : rule.apply(part)));
+  }
+
+  /** Rewrites all expressions of a plan, like {@link #rewriteParts(Expression, UnaryOperator)}. */
+  public static LogicalPlan rewriteParts(LogicalPlan plan, UnaryOperator<Expression> rule) {
+    return plan.transformUp(
+        new PlanRewrite<LogicalPlan>(node -> node.mapExpressions(it -> rewriteParts(it, rule))));
+  }
+
+  /**
+   * Runs a resolved command that changes nothing, without the plug-in's checks. Returns its rows.
+   */
+  public static List<Row> runUnchecked(LogicalPlan command, SparkSession session) {
+    return List.of(
+        session.withActive(
+            () -> session.sessionState().planner().plan(command).next().executeCollectPublic()));
   }
 
   /** Returns a field of a node, or null if the node has no field of this name. */

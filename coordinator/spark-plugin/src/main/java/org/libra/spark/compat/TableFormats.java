@@ -9,15 +9,21 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.TreeMap;
 import java.util.stream.Stream;
 import org.apache.commons.lang3.exception.ExceptionUtils;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.execution.datasources.FileIndex;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.apache.spark.util.Utils;
 import scala.Option;
@@ -265,5 +271,44 @@ public final class TableFormats {
     } catch (ReflectiveOperationException error) {
       throw new IllegalStateException("this version of Iceberg has another CommitMetadata", error);
     }
+  }
+
+  /** Returns the id of the Delta or Iceberg table that a relation reads; "" for other relations. */
+  public static String tableId(LogicalPlan relation) {
+    if (relation instanceof DataSourceV2Relation it && isIcebergTable(it.table())) {
+      return callGetterChain(it.table(), "table", "uuid").toString();
+    }
+    return deltaMetadata(relation).<String>map(it -> callGetterChain(it, "id")).orElse("");
+  }
+
+  /** Returns the names of a relation's columns, by ids that outlast a rename. Empty without ids. */
+  public static Map<String, String> columnsById(LogicalPlan relation) {
+    Map<String, String> names = new TreeMap<>();
+    String table = tableId(relation) + "/";
+    if (relation instanceof DataSourceV2Relation it && isIcebergTable(it.table())) {
+      List<?> columns = callGetterChain(it.table(), "table", "schema", "columns");
+      for (Object column : columns) {
+        names.put(table + callGetterChain(column, "fieldId"), callGetterChain(column, "name"));
+      }
+    }
+    String key = "delta.columnMapping.physicalName";
+    StructType ofDelta =
+        deltaMetadata(relation)
+            .<StructType>map(it -> callGetterChain(it, "schema"))
+            .orElseGet(StructType::new);
+    for (StructField column : ofDelta.fields()) {
+      String id =
+          column.metadata().contains(key) ? column.metadata().getString(key) : column.name();
+      names.put(table + id, column.name());
+    }
+    return names;
+  }
+
+  private static Optional<Object> deltaMetadata(LogicalPlan relation) {
+    return relation instanceof LogicalRelation it
+            && it.relation() instanceof HadoopFsRelation files
+            && isDeltaObject(files.fileFormat())
+        ? Optional.of(callGetterChain(files.fileFormat(), "metadata"))
+        : Optional.empty();
   }
 }

@@ -3,6 +3,7 @@ package org.libra.spark.grants;
 import java.util.Collections;
 import java.util.List;
 import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.protocol.Json;
 
 /**
  * A row filter, a column mask, or a list of hidden columns on one table.
@@ -74,5 +75,11 @@ public record Policy(
   /** Returns the name for messages and the history, such as {@code by_region on c.hr.pay}. */
   public String label() {
     return name + " on " + table;
+  }
+
+  /** Returns this policy with a record of what its names refer to. */
+  public Policy withBindings(Bindings resolved) {
+    return new Policy(
+        table, name, kind, columns, expression, to, except, author, Json.write(resolved));
   }
 }

@@ -3,6 +3,7 @@ package org.libra.spark.grants;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -13,6 +14,7 @@ import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.RangerEngine;
 import org.libra.spark.compat.RangerEngine.Answer;
+import org.libra.spark.protocol.CallerInfo;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.PoolsAndRightsUpdate.RangerCopy;
 import org.slf4j.Logger;
@@ -27,6 +29,8 @@ import org.slf4j.LoggerFactory;
 public final class Ranger {
   private static final Logger LOG = LoggerFactory.getLogger(Ranger.class);
 
+  private static final String DEFAULT_DENY = "ranger-default-deny";
+
   /** Building an engine is slow, and most pushes do not change Ranger's part. */
   private static Ranger last;
 
@@ -34,6 +38,9 @@ public final class Ranger {
   private RangerEngine engine;
   private String engineProblem = "";
   private boolean hasSchedules;
+
+  /** A user for each user and group that the copy names. */
+  private final Set<Caller> namedUsers = new LinkedHashSet<>();
 
   private Ranger(RangerCopy copy) {
     this.copy = copy;
@@ -46,12 +53,48 @@ public final class Ranger {
       hasSchedules =
           policies.findValues("validitySchedules").stream().anyMatch(it -> !it.isEmpty())
               || (copy.tags() != null && copy.tags().contains("\"validityPeriods\":[{"));
+      addNamedUsers(policies);
+      if (copy.roles() != null) {
+        addNamedUsers(Json.read(copy.roles(), JsonNode.class));
+      }
       engine = new RangerEngine(copy.service(), policies.toString(), copy.roles(), copy.tags());
     } catch (Exception | LinkageError error) {
       engineProblem =
           "Ranger's engine does not start: " + ExceptionUtils.getRootCauseMessage(error);
       LOG.error("access to all tables is denied, because Ranger's engine does not start", error);
     }
+  }
+
+  private void addNamedUsers(JsonNode response) {
+    for (String kind : List.of("users", "groups")) {
+      for (JsonNode members : response.findValues(kind)) {
+        for (JsonNode member : members) {
+          String name = member.path("name").asText(member.asText());
+          namedUsers.add(
+              kind.equals("users")
+                  ? Caller.of(name, CallerInfo.PLAIN_USER)
+                  : Caller.of(
+                      "a member", new CallerInfo(List.of(name), true, false, false, false)));
+        }
+      }
+    }
+  }
+
+  /** Returns the filters, masks and hidden columns of all named users and groups. This is slow. */
+  public Set<Policy> policiesOfAnyUser(Securable table, StructType columns) {
+    Set<Policy> policies = new LinkedHashSet<>();
+    for (Caller user : namedUsers) {
+      policies.addAll(filterAndMasks(user, table, columns));
+      // A column that is merely not allowed stays hidden under a new name.
+      List<Policy> denied =
+          hiddenColumns(user, table, columns).stream()
+              .filter(it -> !it.name().equals(DEFAULT_DENY))
+              .toList();
+      if (denied.size() < columns.size()) {
+        policies.addAll(denied);
+      }
+    }
+    return policies;
   }
 
   static synchronized Ranger of(RangerCopy copy) {
@@ -142,7 +185,7 @@ public final class Ranger {
     boolean isUnsupported = expression.equals(RangerPolicies.UNSUPPORTED);
     return new Policy(
         new Securable(table.kind(), table.name(), ""),
-        answer.policyId() < 0 ? "ranger-default-deny" : "ranger-" + answer.policyId(),
+        answer.policyId() < 0 ? DEFAULT_DENY : "ranger-" + answer.policyId(),
         isUnsupported ? Policy.Kind.UNSUPPORTED : kind,
         column == null ? List.of() : List.of(column.toLowerCase(Locale.ROOT)),
         isUnsupported ? "Libra cannot evaluate its conditions or ${{…}} expressions" : expression,

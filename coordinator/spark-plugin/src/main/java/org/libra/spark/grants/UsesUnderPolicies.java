@@ -1,13 +1,18 @@
 package org.libra.spark.grants;
 
+import java.util.List;
 import java.util.Locale;
 import java.util.Set;
 import org.apache.spark.sql.SaveMode;
+import org.apache.spark.sql.catalyst.analysis.FieldName;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.expressions.AttributeSet;
 import org.apache.spark.sql.catalyst.plans.logical.AppendData;
+import org.apache.spark.sql.catalyst.plans.logical.DropColumns;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.RenameColumn;
+import org.apache.spark.sql.catalyst.plans.logical.ReplaceColumns;
 import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
@@ -17,6 +22,7 @@ import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
 import scala.Tuple2;
+import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Says what a user whom a policy binds may do with the table: query it, describe its columns, cache
@@ -37,6 +43,7 @@ public final class UsesUnderPolicies {
           "DescribeColumn",
           "DescribeColumnCommand",
           "DescribeRelation",
+          "DescribeRelationJsonCommand",
           "DescribeTableCommand",
           "InsertIntoDataSourceCommand",
           "InsertIntoHadoopFsRelationCommand",
@@ -65,10 +72,9 @@ public final class UsesUnderPolicies {
     if (!COMMANDS.contains(name)) {
       return "with " + name;
     }
-    if (Boolean.TRUE.equals(Plans.field(command, "isExtended"))
-        || (Plans.field(command, "partitionSpec") instanceof scala.collection.Map<?, ?> partition
-            && partition.nonEmpty())) {
-      return "with DESCRIBE EXTENDED or PARTITION";
+    if (Plans.field(command, "partitionSpec") instanceof scala.collection.Map<?, ?> partition
+        && partition.nonEmpty()) {
+      return "with DESCRIBE PARTITION";
     }
     boolean overwrites =
         Boolean.TRUE.equals(Plans.field(command, "overwrite"))
@@ -76,6 +82,26 @@ public final class UsesUnderPolicies {
             || (command instanceof AppendData append
                 && append.writeOptions().keys().exists(key -> key.matches("(?is)replace.*")));
     return overwrites ? "with an overwrite" : null;
+  }
+
+  /** Returns the columns whose names a command frees. An empty path stands for all columns. */
+  public static List<List<String>> removedColumns(LogicalPlan command) {
+    if (command instanceof ReplaceColumns) {
+      return List.of(List.of());
+    }
+    List<FieldName> columns =
+        command instanceof RenameColumn rename
+            ? List.of(rename.column())
+            : command instanceof DropColumns drop
+                ? CollectionConverters.asJava(drop.columnsToDrop())
+                : List.of();
+    return columns.stream()
+        .map(
+            it ->
+                CollectionConverters.asJava(it.name()).stream()
+                    .map(part -> part.toLowerCase(Locale.ROOT))
+                    .toList())
+        .toList();
   }
 
   /**

@@ -1,6 +1,7 @@
 package org.libra.spark.nodes;
 
 import org.apache.spark.sql.catalyst.expressions.ArrayContains;
+import org.apache.spark.sql.catalyst.expressions.CurrentUser;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
@@ -45,11 +46,23 @@ public record InlineCurrentUser(SparkSession session) implements PlanRule {
                 it ->
                     it instanceof SubqueryExpression subquery
                         ? (Expression) subquery.withNewPlan(replace(subquery.plan(), rule))
-                        : it instanceof IsMember test ? forCaller(test) : it));
+                        : it instanceof IsMember test ? forUser(test, Caller.current()) : it));
   }
 
-  private static Expression forCaller(IsMember test) {
-    Caller caller = Caller.current();
+  /** Returns an expression as it is for this user, who need not be the caller. */
+  public static Expression asSeenBy(Caller user, Expression expression) {
+    return Plans.rewriteParts(
+        expression,
+        it -> {
+          if (it instanceof IsMember test) {
+            Expression answer = forUser(test, user);
+            return answer.foldable() ? new Literal(answer.eval(null), answer.dataType()) : answer;
+          }
+          return it instanceof CurrentUser ? Literal.create(user.name(), it.dataType()) : it;
+        });
+  }
+
+  private static Expression forUser(IsMember test, Caller caller) {
     if (!caller.hasAllGroups()) {
       throw Errors.permissionDenied(
           caller.name()

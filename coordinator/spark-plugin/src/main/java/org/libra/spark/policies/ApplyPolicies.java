@@ -1,27 +1,17 @@
 package org.libra.spark.policies;
 
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import org.apache.spark.SparkThrowable;
 import org.apache.spark.sql.Row;
-import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.plans.logical.AnalysisHelper$;
 import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.CostMode$;
-import org.apache.spark.sql.execution.SparkPlan;
-import org.apache.spark.sql.execution.SparkStrategy;
 import org.apache.spark.sql.execution.command.ExplainCommand;
-import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
-import org.apache.spark.sql.execution.datasources.LogicalRelation;
-import org.apache.spark.sql.execution.datasources.TextBasedFileFormat;
-import org.apache.spark.sql.types.DataType;
-import org.apache.spark.sql.types.DataTypes;
-import org.apache.spark.sql.types.TimestampType;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Hooks;
 import org.libra.spark.common.PlanRewrite;
@@ -31,8 +21,9 @@ import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
+import org.libra.spark.grants.Restriction;
 import org.libra.spark.grants.Securable;
-import org.libra.spark.nodes.HiddenColumn;
+import org.libra.spark.grants.VisibleDetails;
 import org.libra.spark.nodes.IsMember;
 import org.libra.spark.nodes.PolicyBarrier;
 import org.libra.spark.rights.RequiredRights;
@@ -53,30 +44,11 @@ import scala.collection.immutable.Seq;
 public record ApplyPolicies(SparkSession session) implements PlanRule {
   private static final Logger LOG = LoggerFactory.getLogger(ApplyPolicies.class);
 
-  /** With these, a reader could make the table of a filter look empty, or change its dates. */
-  private static final List<String> SETTINGS_OF_SCANS =
-      List.of(
-          "spark.sql.files.ignoreCorruptFiles",
-          "spark.sql.files.ignoreMissingFiles",
-          "spark.sql.legacy.timeParserPolicy");
-
   public static void install(Hooks hooks) {
     IsMember.install();
     hooks.beforeExecution(ApplyPolicies::new);
+    VerifyBarriers.install(hooks);
     hooks.extensions().injectOptimizerRule(session -> new OptimizeBarriers().forSpark());
-    hooks.extensions().injectPlannerStrategy(session -> new PlanBarriers());
-  }
-
-  /** Checks the hidden columns of a barrier, and plans its child. No session can exclude this. */
-  private static final class PlanBarriers extends SparkStrategy {
-    @Override
-    public Seq<SparkPlan> apply(LogicalPlan plan) {
-      if (!(plan instanceof PolicyBarrier barrier)) {
-        return Plans.seq(List.of());
-      }
-      OptimizeBarriers.hiddenColumn(barrier).ifPresent(HiddenColumn::refuse);
-      return Plans.seq(List.of(planLater(barrier.child())));
-    }
   }
 
   @Override
@@ -110,14 +82,23 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   private LogicalPlan protectAll(LogicalPlan plan, Grants grants) {
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(plan, Caller.current());
+    if (VisibleDetails.isDescription(plan) && needs.uses().isBound()) {
+      List<Row> rows = VisibleDetails.ofDescription(Plans.runUnchecked(plan, session));
+      return LocalRelation.fromExternalRows(plan.output(), Plans.seq(rows));
+    }
     return AnalysisHelper$.MODULE$.allowInvokingTransformsInAnalyzer(
         () -> protectAll(plan, needs.uses()));
   }
 
-  private LogicalPlan protectAll(LogicalPlan node, TableUses uses) {
+  private LogicalPlan protectAll(LogicalPlan node, TableUses known) {
     if (node instanceof PolicyBarrier) {
       return node;
     }
+    // The check of privileges does not look into each part of a plan, such as a command's target.
+    boolean isUnknown =
+        (node instanceof View || VisibleRows.isRelation(node))
+            && Plans.allNodes(node).stream().allMatch(it -> known.tableOf(it).isEmpty());
+    TableUses uses = isUnknown ? usesOf(node) : known;
     if (VisibleRows.isRelation(node)) {
       if (Caller.current().name().isEmpty()
           && Grants.current().ranger != null
@@ -125,8 +106,8 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
         throw Errors.permissionDenied(
             "Libra cannot apply Ranger's policies, because the query's user is unknown.");
       }
-      List<Policy> policies = policiesOf(node, uses);
-      return policies.isEmpty() || hasPoliciesOfItsOwnUser() ? node : protect(node, policies);
+      List<Restriction> all = uses.restrictionsOn(node);
+      return all.isEmpty() || hasPoliciesOfItsOwnUser() ? node : protect(node, all);
     }
     return node.mapChildren(child -> protectAll(child, uses))
         .transformExpressionsUp(
@@ -137,14 +118,10 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
                         : it));
   }
 
-  private List<Policy> policiesOf(LogicalPlan relation, TableUses uses) {
-    if (uses.tableOf(relation).isPresent()) {
-      return uses.policiesToApply(relation);
-    }
-    // The check of rights does not look into each part of a plan, such as the target of a command.
+  private TableUses usesOf(LogicalPlan plan) {
     RequiredRights needs = new RequiredRights(session, Grants.current());
-    needs.add(relation, Caller.current());
-    return needs.uses().policiesToApply(relation);
+    needs.add(plan, Caller.current());
+    return needs.uses();
   }
 
   /**
@@ -157,7 +134,8 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
         || CallStack.isInRecursion();
   }
 
-  private LogicalPlan protect(LogicalPlan relation, List<Policy> policies) {
+  private LogicalPlan protect(LogicalPlan relation, List<Restriction> restrictions) {
+    List<Policy> policies = Restriction.policiesOf(restrictions);
     if (Caller.current().name().isEmpty()) {
       throw TableUses.refuse(policies, "without a user");
     }
@@ -168,44 +146,29 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
       throw TableUses.refuse(policies, "in a checkpoint that is not eager");
     }
     OperationTracker.recordPolicies(policies.stream().map(Policy::label).toList());
-    LogicalPlan rows = VisibleRows.under(policies, relation, ApplyPolicies::refuseBrokenPolicy);
-    for (String key : settingsOfScans(rows)) {
-      if (!session.conf().get(key).equals(PolicyExpressions.cleanSession().conf().get(key))) {
-        throw TableUses.refuse(
-            policies, "while the session overrides " + key + " (RESET removes it)");
+    VisibleRows visible = new VisibleRows(relation);
+    for (Restriction restriction : restrictions) {
+      try {
+        visible.add(restriction).requireSameMeaning();
+      } catch (Exception error) {
+        throw refuseBrokenPolicy(restriction.policy(), error);
       }
     }
+    List<String> keys = ReaderSettings.thatAffect(visible, session);
+    if (!keys.isEmpty()) {
+      throw TableUses.refuse(
+          policies,
+          "while the session overrides " + String.join(", ", keys) + " (RESET removes it)");
+    }
+    if (visible.readsHiddenRows()) {
+      VerifyBarriers.requireBarrier(visible.scan(), policies);
+    }
+    LogicalPlan rows = visible.plan();
     RedactingServerCall.protect(rows);
     if (CallStack.isPrintingPlan()) {
       rows = rows.transformUpWithSubqueries(new PlanRewrite<LogicalPlan>(this::opaque));
     }
     return new PolicyBarrier(tableOf(relation).orElseThrow(), policies, rows);
-  }
-
-  /**
-   * Returns the reader's settings that decide which values the scans of this plan give a policy.
-   */
-  private static List<String> settingsOfScans(LogicalPlan rows) {
-    List<String> keys = new ArrayList<>(SETTINGS_OF_SCANS);
-    if (Plans.allNodes(rows).stream().anyMatch(ApplyPolicies::parsesTimestamps)) {
-      keys.add("spark.sql.session.timeZone");
-    }
-    return keys;
-  }
-
-  /** Returns whether a relation has timestamps as text, in its files or in the names of folders. */
-  private static boolean parsesTimestamps(LogicalPlan node) {
-    DataType parsed = DataTypes.NullType;
-    if (node instanceof HiveTableRelation) {
-      parsed = node.schema();
-    } else if (node instanceof LogicalRelation it
-        && it.relation() instanceof HadoopFsRelation files) {
-      parsed =
-          files.fileFormat() instanceof TextBasedFileFormat
-              ? files.schema()
-              : files.partitionSchema();
-    }
-    return parsed.existsRecursively(TimestampType.class::isInstance);
   }
 
   private LogicalPlan opaque(LogicalPlan node) {
@@ -215,22 +178,20 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
   }
 
   private Optional<Securable> tableOf(LogicalPlan relation) {
-    RequiredRights needs = new RequiredRights(session, Grants.current());
-    needs.add(relation, Caller.current());
-    return needs.uses().tableOf(relation);
+    return usesOf(relation).tableOf(relation);
   }
 
-  /** The reader does not get Spark's message, which can name what only the author may see. */
   private static RuntimeException refuseBrokenPolicy(Policy policy, Exception error) {
     LOG.warn("the policy {} does not work", policy.label(), error);
-    String reason =
-        error instanceof SparkThrowable it && it.getCondition() != null
-            ? it.getCondition()
-            : error.getClass() == IllegalArgumentException.class
-                ? error.getMessage()
-                : error.getClass().getSimpleName();
     return Errors.permissionDenied(
-        "%s may not read %s, because its policy %s does not work: %s."
-            .formatted(Caller.current().name(), policy.table(), policy.name(), reason));
+        "%s may not read %s, because its policy %s does not work: %s. %s"
+            .formatted(
+                Caller.current().name(),
+                policy.table(),
+                policy.name(),
+                PolicyChecks.summaryOf(error),
+                policy.author().isEmpty()
+                    ? "Ask Ranger's administrator."
+                    : "Ask the table's owner to run SHOW POLICIES."));
   }
 }

@@ -5,8 +5,10 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
 import org.apache.spark.sql.catalyst.expressions.Alias;
 import org.apache.spark.sql.catalyst.expressions.And;
 import org.apache.spark.sql.catalyst.expressions.AttributeReference;
@@ -14,8 +16,13 @@ import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.GetStructField;
 import org.apache.spark.sql.catalyst.expressions.NamedExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Filter;
+import org.apache.spark.sql.catalyst.plans.logical.Join;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
+import org.apache.spark.sql.catalyst.plans.logical.Sample;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
@@ -37,23 +44,54 @@ final class OptimizeBarriers implements PlanRule {
     if (!Grants.current().hasPolicies()) {
       return plan;
     }
-    return plan.transformDown(new PlanRewrite<LogicalPlan>(OptimizeBarriers::optimize));
+    boolean seesLayout = plan.exists(OptimizeBarriers::seesTaskLayout);
+    return plan.transformDown(new PlanRewrite<LogicalPlan>(node -> optimize(node, seesLayout)));
   }
 
-  private static LogicalPlan optimize(LogicalPlan node) {
+  /** Returns whether a node's result can depend on the task that reads a row, as rand(1) does. */
+  private static boolean seesTaskLayout(LogicalPlan node) {
+    return node instanceof Sample || !node.expressions().forall(Expression::deterministic);
+  }
+
+  private static LogicalPlan optimize(LogicalPlan node, boolean seesLayout) {
     if (node instanceof Filter filter && filter.child() instanceof PolicyBarrier barrier) {
-      return pushConditions(filter, barrier);
+      // A table format skips files by their minimum and maximum, which hidden rows determine too.
+      return pushConditions(
+          filter,
+          barrier,
+          it -> SafeExpressions.isSafe(it) && (!seesLayout || usesOnlyPartitions(it, barrier)));
     }
     if (node instanceof Project project && project.child() instanceof PolicyBarrier barrier) {
       return pushFields(project, barrier);
     }
-    // Masks alone hide no rows. Without the barrier, dynamic partition pruning works too.
+    // Plain masks hide no rows. Without the barrier, dynamic partition pruning works too.
     if (node instanceof PolicyBarrier barrier
         && barrier.policies().stream().noneMatch(it -> it.kind() == Policy.Kind.ROW_FILTER)
+        && !hasSubquery(barrier)
         && hiddenColumn(barrier).isEmpty()) {
       return barrier.child();
     }
     return node;
+  }
+
+  /** The table of a mask's subquery has hidden rows. Spark may have made a join of it already. */
+  private static boolean hasSubquery(PolicyBarrier barrier) {
+    return VerifyBarriers.isRequired(barrier) || barrier.exists(it -> it instanceof Join);
+  }
+
+  private static boolean usesOnlyPartitions(Expression condition, PolicyBarrier barrier) {
+    LogicalPlan scan = barrier.collectLeaves().head();
+    List<String> names = new ArrayList<>();
+    if (scan instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
+      names.addAll(List.of(files.partitionSchema().fieldNames()));
+    } else if (scan instanceof HiveTableRelation it) {
+      names.addAll(CollectionConverters.asJava(it.tableMeta().partitionColumnNames()));
+    } else if (scan instanceof DataSourceV2Relation it) {
+      Stream.of(it.table().partitioning())
+          .filter(part -> part.name().equals("identity"))
+          .forEach(part -> names.add(part.describe()));
+    }
+    return condition.references().forall(column -> names.contains(column.name()));
   }
 
   /** Returns a hidden column that Spark has not pruned. */
@@ -66,9 +104,10 @@ final class OptimizeBarriers implements PlanRule {
         .findFirst();
   }
 
-  private static LogicalPlan pushConditions(Filter filter, PolicyBarrier barrier) {
+  private static LogicalPlan pushConditions(
+      Filter filter, PolicyBarrier barrier, Predicate<Expression> mayMove) {
     Map<Boolean, List<Expression>> parts =
-        conjuncts(filter.condition()).collect(Collectors.partitioningBy(SafeExpressions::isSafe));
+        conjuncts(filter.condition()).collect(Collectors.partitioningBy(mayMove));
     if (parts.get(true).isEmpty()) {
       return filter;
     }

@@ -3,6 +3,7 @@ package org.libra.spark.policies;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.Callable;
 import org.apache.spark.sql.catalyst.analysis.AnalysisContext$;
 import org.apache.spark.sql.catalyst.analysis.SQLScalarFunction;
 import org.apache.spark.sql.catalyst.analysis.SQLTableFunction;
@@ -10,7 +11,11 @@ import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.expressions.Alias;
 import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.expressions.Cast;
+import org.apache.spark.sql.catalyst.expressions.CurrentCatalog;
+import org.apache.spark.sql.catalyst.expressions.CurrentDatabase;
+import org.apache.spark.sql.catalyst.expressions.CurrentTimeZone;
 import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.NamedExpression;
 import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Filter;
@@ -36,6 +41,7 @@ import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.rights.RequiredRights;
 import org.libra.spark.rights.RightsCheck;
+import org.libra.spark.rights.TableUses;
 import scala.Option;
 import scala.collection.immutable.Seq;
 
@@ -47,7 +53,7 @@ import scala.collection.immutable.Seq;
  */
 final class PolicyExpressions {
   /** Ranger's policies have no author. Its administrators may read all tables. */
-  private static final Caller RANGER = new Caller("", List.of(""), true, true, false, false);
+  static final Caller ADMINISTRATOR = new Caller("", List.of(""), true, true, false, false);
 
   private static SparkSession cleanSession;
 
@@ -65,15 +71,22 @@ final class PolicyExpressions {
    * Returns the expression of a policy over these columns. It never fails on a row.
    *
    * @param type the type of the masked column; null for a filter
+   * @param names gets the names that the expression uses
    * @throws IllegalArgumentException if a policy may not do what the text does. Spark's errors and
    *     those of the author's rights pass unchanged
    */
-  static Expression resolve(Policy policy, Seq<Attribute> columns, DataType type) {
+  static Expression resolve(
+      Policy policy, Seq<Attribute> columns, DataType type, PolicyNames names) {
     Caller author =
-        policy.author().isEmpty() ? RANGER : Grants.current().lookUpUser(policy.author());
+        policy.author().isEmpty() ? ADMINISTRATOR : Grants.current().lookUpUser(policy.author());
+    return inCleanSession(author, () -> resolve(policy, columns, type, names, cleanSession()));
+  }
+
+  /** Does some work for a user, with the server's settings. */
+  static <T> T inCleanSession(Caller user, Callable<T> work) {
     SparkSession session = cleanSession();
     // A new context keeps the names of an enclosing view and the variables of a script out.
-    return author.call(
+    return user.call(
         () ->
             session.withActive(
                 () ->
@@ -81,13 +94,12 @@ final class PolicyExpressions {
                         session.sessionState().conf(),
                         () ->
                             AnalysisContext$.MODULE$.withNewAnalysisContext(
-                                () ->
-                                    Errors.orThrow(
-                                        () -> resolve(policy, columns, type, session))))));
+                                () -> Errors.orThrow(work)))));
   }
 
   private static Expression resolve(
-      Policy policy, Seq<Attribute> columns, DataType type, SparkSession session) throws Exception {
+      Policy policy, Seq<Attribute> columns, DataType type, PolicyNames names, SparkSession session)
+      throws Exception {
     List<String> table = policy.table().name();
     LogicalPlan rows =
         SubqueryAlias$.MODULE$.apply(
@@ -109,9 +121,25 @@ final class PolicyExpressions {
             .sessionState()
             .executePlan(qualified(query, table), CommandExecutionMode.SKIP())
             .analyzed();
-    check(analyzed, table, session);
+    names.add(parsed, analyzed, check(analyzed, table, session));
     Expression expression = analyzed.expressions().head();
-    return SafeExpressions.withoutErrors(expression instanceof Alias it ? it.child() : expression);
+    return SafeExpressions.withoutErrors(
+        Plans.rewriteParts(
+            expression instanceof Alias it ? it.child() : expression,
+            part -> withValueOfServer(part, session)));
+  }
+
+  /** Spark's optimizer would take these values from the reader's session. */
+  private static Expression withValueOfServer(Expression part, SparkSession session) {
+    String value = null;
+    if (part instanceof CurrentTimeZone) {
+      value = session.sessionState().conf().sessionLocalTimeZone();
+    } else if (part instanceof CurrentDatabase) {
+      value = session.catalog().currentDatabase();
+    } else if (part instanceof CurrentCatalog) {
+      value = session.catalog().currentCatalog();
+    }
+    return value == null ? part : Literal.create(value, part.dataType());
   }
 
   /** Looks for a table without a schema in the schema of the policy's table. */
@@ -130,7 +158,7 @@ final class PolicyExpressions {
             }));
   }
 
-  private static void check(LogicalPlan query, List<String> ownTable, SparkSession session) {
+  private static TableUses check(LogicalPlan query, List<String> ownTable, SparkSession session) {
     Grants grants = Grants.current();
     RequiredRights needs = new RequiredRights(session, grants);
     needs.add(query, Caller.current());
@@ -159,6 +187,7 @@ final class PolicyExpressions {
     if (!missing.isEmpty()) {
       throw Errors.permissionDenied(RightsCheck.message(missing, Caller.current()));
     }
+    return needs.uses();
   }
 
   private static boolean isUserFunction(Expression expression) {

@@ -1,9 +1,10 @@
 package org.libra.spark.policies;
 
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
-import java.util.function.BiFunction;
+import java.util.Map;
 import java.util.stream.IntStream;
 import org.apache.spark.sql.catalyst.analysis.MultiInstanceRelation;
 import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
@@ -12,23 +13,24 @@ import org.apache.spark.sql.catalyst.expressions.Attribute;
 import org.apache.spark.sql.catalyst.expressions.Coalesce;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.NamedExpression;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
 import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
-import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.catalyst.util.CharVarcharUtils;
-import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogV2Util;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
-import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Policy;
+import org.libra.spark.grants.Restriction;
 import org.libra.spark.nodes.HiddenColumn;
+import org.libra.spark.nodes.InlineCurrentUser;
 import scala.Option;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -39,8 +41,26 @@ import scala.jdk.javaapi.CollectionConverters;
  * <p>The relation gets new column ids, and the Project takes over the old ones. So nothing above it
  * changes, and nothing above it can name a clear value.
  */
-public final class VisibleRows {
-  private VisibleRows() {}
+final class VisibleRows {
+  private final LogicalPlan relation;
+  private final LogicalPlan scan;
+  private final Seq<Attribute> clear;
+  private final List<Expression> values;
+  private final List<Expression> expressions = new ArrayList<>();
+
+  /** The user for whom each column was last masked, by position. */
+  private final Map<Integer, Caller> maskedFor = new HashMap<>();
+
+  private LogicalPlan rows;
+
+  /** Begins with all rows and values of a relation. */
+  VisibleRows(LogicalPlan relation) {
+    this.relation = relation;
+    scan = ((MultiInstanceRelation) relation).newInstance();
+    rows = withPadding(scan);
+    clear = rows.output();
+    values = new ArrayList<>(CollectionConverters.asJava(clear));
+  }
 
   /** Returns whether a node is of a kind that reads a table. */
   static boolean isRelation(LogicalPlan node) {
@@ -49,54 +69,54 @@ public final class VisibleRows {
         || node instanceof DataSourceV2Relation;
   }
 
-  /** Throws a descriptive error unless a new policy works on its table. */
-  public static void checkNewPolicy(Policy policy, SparkSession session) {
-    LogicalPlan table = session.table(policy.table().fullName()).queryExecution().analyzed();
-    LogicalPlan relation =
-        table.find(it -> it instanceof View || isRelation(it)).getOrElse(() -> table);
-    if (!isRelation(relation)) {
-      throw invalid(
-          policy,
-          policy.table()
-              + " is not a table. For a view, put the policy on its underlying"
-              + " tables");
+  /**
+   * Applies a policy, and returns what its names refer to.
+   *
+   * @throws IllegalArgumentException if it does not fit the table. Spark's errors pass unchanged
+   */
+  PolicyNames add(Restriction restriction) {
+    Policy policy = restriction.policy();
+    PolicyNames names = new PolicyNames(policy, relation);
+    if (policy.kind() == Policy.Kind.UNSUPPORTED) {
+      throw new IllegalArgumentException(policy.expression());
     }
-    under(List.of(policy), relation, (it, error) -> invalid(policy, Errors.firstLine(error)));
-  }
-
-  private static RuntimeException invalid(Policy policy, String reason) {
-    return Errors.raise(
-        "LIBRA_INVALID_POLICY",
-        "42000",
-        "The policy " + policy.name() + " is not valid: " + reason);
-  }
-
-  /** Returns what the policies let through of a relation, under the relation's column ids. */
-  static LogicalPlan under(
-      List<Policy> policies,
-      LogicalPlan relation,
-      BiFunction<Policy, Exception, RuntimeException> refuse) {
-    LogicalPlan rows = withPadding(((MultiInstanceRelation) relation).newInstance());
-    Seq<Attribute> clear = rows.output();
-    List<Expression> values = new ArrayList<>(CollectionConverters.asJava(clear));
-    for (Policy policy : policies) {
-      try {
-        if (policy.kind() == Policy.Kind.UNSUPPORTED) {
-          throw new IllegalArgumentException(policy.expression());
-        }
-        if (policy.kind() == Policy.Kind.ROW_FILTER) {
-          rows = new Filter(PolicyExpressions.resolve(policy, clear, null), rows);
-        }
-        for (String column : policy.columns()) {
-          replaceColumn(policy, column, clear, values);
-        }
-      } catch (Exception error) {
-        throw refuse.apply(policy, error);
-      }
+    if (policy.kind() == Policy.Kind.ROW_FILTER) {
+      rows = new Filter(resolve(restriction, null, names), rows);
     }
+    policy.columns().forEach(column -> replaceColumn(restriction, column, names));
     if (values.stream().allMatch(HiddenColumn.class::isInstance)) {
-      throw refuse.apply(policies.get(0), new IllegalArgumentException("all columns are hidden"));
+      throw new IllegalArgumentException("all columns are hidden");
     }
+    return names;
+  }
+
+  private Expression resolve(Restriction restriction, DataType type, PolicyNames names) {
+    Expression expression = PolicyExpressions.resolve(restriction.policy(), clear, type, names);
+    expressions.add(expression);
+    // A later rule does the same for the reader, in the whole plan.
+    return restriction.user().equals(Caller.current())
+        ? expression
+        : InlineCurrentUser.asSeenBy(restriction.user(), expression);
+  }
+
+  /** Returns all parts of the filters and masks. */
+  List<Expression> expressionParts() {
+    return expressions.stream().flatMap(it -> Plans.allParts(it).stream()).toList();
+  }
+
+  /** Returns the node of the plan that reads the clear table. */
+  LogicalPlan scan() {
+    return scan;
+  }
+
+  /** Returns whether the plan reads rows that the user must not see, in this table or another. */
+  boolean readsHiddenRows() {
+    return rows instanceof Filter
+        || expressionParts().stream().anyMatch(SubqueryExpression.class::isInstance);
+  }
+
+  /** Returns what the policies let through, under the relation's column ids. */
+  LogicalPlan plan() {
     List<NamedExpression> columns = new ArrayList<>();
     for (Attribute old : CollectionConverters.asJava(relation.output())) {
       columns.add(
@@ -146,8 +166,8 @@ public final class VisibleRows {
         : relation;
   }
 
-  private static void replaceColumn(
-      Policy policy, String name, Seq<Attribute> clear, List<Expression> values) {
+  private void replaceColumn(Restriction restriction, String name, PolicyNames names) {
+    Policy policy = restriction.policy();
     int[] positions =
         IntStream.range(0, clear.size())
             .filter(i -> clear.apply(i).name().toLowerCase(Locale.ROOT).equals(name))
@@ -162,16 +182,39 @@ public final class VisibleRows {
             "%s may not read the column %s of %s. The policy %s hides it; name the other columns instead of *."
                 .formatted(Caller.current().name(), name, policy.table(), policy.name());
         values.set(i, new HiddenColumn(refusal, column.dataType()));
-      } else if (values.get(i) == column) {
-        values.set(i, mask(policy, column, clear));
-      } else if (!(values.get(i) instanceof HiddenColumn)) {
-        throw new IllegalArgumentException("the column " + name + " has two masks");
+      } else {
+        Expression mask = withDefault(resolve(restriction, column.dataType(), names), column);
+        addMask(i, mask, restriction);
       }
     }
   }
 
-  private static Expression mask(Policy policy, Attribute column, Seq<Attribute> clear) {
-    Expression mask = PolicyExpressions.resolve(policy, clear, column.dataType());
+  private void addMask(int position, Expression mask, Restriction restriction) {
+    Expression present = values.get(position);
+    if (present instanceof HiddenColumn) {
+      return;
+    }
+    String column = clear.apply(position).name();
+    Caller other = maskedFor.put(position, restriction.user());
+    if (other == null) {
+      values.set(position, mask);
+    } else if (other.equals(restriction.user())) {
+      throw new IllegalArgumentException("the column " + column + " has two masks");
+    } else if (!InlineCurrentUser.asSeenBy(other, present).semanticEquals(mask)) {
+      // Each of the two masks may show what the other one hides.
+      String refusal =
+          "%s may not read the column %s of %s through a view of %s, because it has different masks for %s and for that owner. Name the other columns, or ask for SELECT on the table."
+              .formatted(
+                  Caller.current().name(),
+                  column,
+                  restriction.policy().table(),
+                  restriction.user().name(),
+                  other.name());
+      values.set(position, new HiddenColumn(refusal, mask.dataType()));
+    }
+  }
+
+  private static Expression withDefault(Expression mask, Attribute column) {
     // The query was analyzed for a column that is never NULL, and its client has that schema.
     return column.nullable()
         ? mask

@@ -17,7 +17,9 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
@@ -68,7 +70,24 @@ public record CheckTableFormatRights(SparkSession session) implements PlanRule {
         && (followsRedirects(plan) || (mayReadOrRunCode(plan) && CallStack.isInDeltaOrIceberg()))) {
       RightsCheck.refuse(List.of(code), grants, caller);
     }
+    if (grants.mayBind(caller)
+        && !grants.allows(code)
+        && plan.exists(node -> Plans.hasExpression(node, CheckTableFormatRights::asksForFile))
+        && CallStack.isInDeltaOrIceberg()) {
+      throw Errors.permissionDenied(
+          caller.name()
+              + " may not use input_file_name() or input_file_block_*() in a constraint, a"
+              + " generated column or a write option while policies exist. Select the value as a"
+              + " column instead.");
+    }
     return plan;
+  }
+
+  /** Only a call that was parsed from SQL counts. Delta builds its own calls without the parser. */
+  private static boolean asksForFile(Expression expression) {
+    return expression instanceof UnresolvedFunction function
+        && function.origin().line().isDefined()
+        && function.nameParts().last().toLowerCase(Locale.ROOT).startsWith("input_file_");
   }
 
   private boolean followsRedirects(LogicalPlan plan) {

@@ -6,6 +6,7 @@ import java.util.List;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedNamespace;
+import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.ShowTables;
 import org.apache.spark.sql.catalyst.plans.logical.ShowTablesExtended;
@@ -21,11 +22,13 @@ import org.apache.spark.sql.execution.command.ShowViewsCommand;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.VisibleDetails;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -39,18 +42,19 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     }
     if (plan instanceof ShowTables tables
         && tables.namespace() instanceof ResolvedNamespace schema) {
-      return tables.copy(filtered(schema, false), tables.pattern(), tables.output());
+      return tables.copy(filtered(schema), tables.pattern(), tables.output());
     }
     if (plan instanceof ShowTablesExtended tables
         && tables.namespace() instanceof ResolvedNamespace schema) {
-      return tables.copy(filtered(schema, true), tables.pattern(), tables.output());
+      LogicalPlan list = tables.copy(filtered(schema), tables.pattern(), tables.output());
+      return Grants.current().hasPolicies() ? withoutHiddenDetails(list, schema) : list;
     }
     if (plan instanceof ShowViews views && views.namespace() instanceof ResolvedNamespace schema) {
-      return views.copy(filtered(schema, false), views.pattern(), views.output());
+      return views.copy(filtered(schema), views.pattern(), views.output());
     }
     if (plan.nodeName().equals("ShowIcebergViews")
         && Reflection.callGetterChain(plan, "namespace") instanceof ResolvedNamespace schema) {
-      return CaseClass.copy(plan, "namespace", filtered(schema, false));
+      return CaseClass.copy(plan, "namespace", filtered(schema));
     }
     if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
       return filtered((RunnableCommand) plan);
@@ -62,7 +66,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
    * Returns a copy of the resolved schema, with its catalog wrapped in a proxy. The proxy lists
    * only the tables that the caller may see.
    */
-  private ResolvedNamespace filtered(ResolvedNamespace schema, boolean withDetails) {
+  private ResolvedNamespace filtered(ResolvedNamespace schema) {
     CatalogPlugin catalog = schema.catalog();
     if (!(catalog instanceof TableCatalog) || ForwardingProxy.isProxy(catalog)) {
       return schema;
@@ -74,7 +78,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
               Object answer = other.run();
               return answer instanceof Identifier[] all
                   ? Arrays.stream(all)
-                      .filter(it -> isVisible(catalog, it, withDetails))
+                      .filter(it -> isVisible(catalog, it, false))
                       .toArray(Identifier[]::new)
                   : answer;
             });
@@ -103,10 +107,26 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
       if (isTemporary
           || new RequiredRights(session, Grants.current()).isVisible(table, withDetails)) {
         visible.add(row);
+      } else if (withDetails
+          && new RequiredRights(session, Grants.current()).isVisible(table, false)) {
+        visible.add(VisibleDetails.ofListed(row));
       }
     }
     StructType columns = ((LogicalPlan) command).schema();
     return session.createDataFrame(visible, columns).queryExecution().analyzed();
+  }
+
+  /** Runs SHOW TABLE EXTENDED now, and shortens the details of the tables under a policy. */
+  private LogicalPlan withoutHiddenDetails(LogicalPlan list, ResolvedNamespace schema) {
+    String[] namespace = CollectionConverters.asJava(schema.namespace()).toArray(String[]::new);
+    List<Row> rows = new ArrayList<>();
+    for (Row row : Plans.runUnchecked(list, session)) {
+      boolean isFree =
+          row.getBoolean(2)
+              || isVisible(schema.catalog(), Identifier.of(namespace, row.getString(1)), true);
+      rows.add(isFree ? row : VisibleDetails.ofListed(row));
+    }
+    return LocalRelation.fromExternalRows(list.output(), Plans.seq(rows));
   }
 
   private boolean isVisible(CatalogPlugin catalog, Identifier table, boolean withDetails) {

@@ -426,9 +426,9 @@ public final class RequiredRights {
     boolean hasOwner = owner != null && !owner.isEmpty();
     hasViewOfOthers |= hasOwner && !owner.equals(Caller.current().name());
     Caller user = hasOwner ? grants.lookUpUser(owner) : caller;
-    add(view.child(), user);
+    uses.inViewOf(user, () -> add(view.child(), user));
     addSettingsOfView(view, user);
-    MetricViews.measuresOf(view).forEach(measure -> add(measure, user));
+    MetricViews.measuresOf(view).forEach(measure -> uses.inViewOf(user, () -> add(measure, user)));
   }
 
   /**
@@ -502,7 +502,7 @@ public final class RequiredRights {
         || plan instanceof ResolvedPersistentView
         || isViewOfIceberg(plan)) {
       // The statement reads only the metadata of this table or view. That needs SELECT too.
-      target(plan, Demand.READ, caller);
+      uses.inLookup(() -> target(plan, Demand.READ, caller));
     } else if (plan.getClass().getSimpleName().startsWith(SparkClasses.STREAM_SOURCE_PREFIX)) {
       uses.inStream(() -> stream(plan, caller));
     } else if (plan instanceof LeafNode

@@ -1,7 +1,6 @@
 package org.libra.spark.rights;
 
 import java.util.ArrayList;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -15,10 +14,12 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.grants.Bindings;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Policy;
 import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Restriction;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.grants.UsesUnderPolicies;
@@ -38,8 +39,14 @@ public final class TableUses {
    * @param command the name of the command; empty in a query
    * @param relation the node that reads the table; null for all other uses
    * @param refusal see {@link UsesUnderPolicies}
+   * @param viewOwners the owners of the views around the use, from the outermost view on
    */
-  private record Use(RequiredRight need, String command, LogicalPlan relation, String refusal) {}
+  private record Use(
+      RequiredRight need,
+      String command,
+      LogicalPlan relation,
+      String refusal,
+      List<Caller> viewOwners) {}
 
   private static final Set<String> RENAMES = Set.of("AlterTableRenameCommand", "RenameTable");
 
@@ -49,7 +56,12 @@ public final class TableUses {
   private final List<Use> uses = new ArrayList<>();
 
   /** Describes the part of the plan that is being added. Its {@code need} is null. */
-  private Use part = new Use(null, "", null, "with this statement");
+  private Use part = new Use(null, "", null, "with this statement", List.of());
+
+  private final List<Caller> viewOwners = new ArrayList<>();
+
+  /** The columns that the command renames or drops. See {@link Bindings#dependsOn}. */
+  private final List<List<String>> removedColumns = new ArrayList<>();
 
   /** Why no table of the plan may have a policy; null if they may. */
   private String refusalOfAllReads;
@@ -65,6 +77,7 @@ public final class TableUses {
       // The progress and the plan of a stream have counts and file names of all its tables.
       forbidAll("in a stream");
     }
+    removedColumns.addAll(UsesUnderPolicies.removedColumns(command));
     in(name, null, isNeeded ? UsesUnderPolicies.refusalOfCommand(command, name) : null, addRights);
   }
 
@@ -80,20 +93,33 @@ public final class TableUses {
     in("", null, "as a view, to which Libra applies no policies", addRights);
   }
 
+  /** Adds the query of a view that runs with the privileges of this user. */
+  void inViewOf(Caller owner, Runnable addRights) {
+    viewOwners.add(owner);
+    addRights.run();
+    viewOwners.remove(viewOwners.size() - 1);
+  }
+
+  /** Adds a lookup of a table. Outside of a command, it serves only Spark's catalog API. */
+  void inLookup(Runnable addRights) {
+    in(part.command(), null, part.command().isEmpty() ? null : part.refusal(), addRights);
+  }
+
   void harmless(Runnable addRights) {
     in("", null, null, addRights);
   }
 
   private void in(String command, LogicalPlan relation, String refusal, Runnable addRights) {
     Use outer = part;
-    part = new Use(null, command, relation, refusal);
+    part = new Use(null, command, relation, refusal, List.of());
     addRights.run();
     part = outer;
   }
 
   void add(RequiredRight need) {
     if (isNeeded && need.object().isInCatalog()) {
-      uses.add(new Use(need, part.command(), part.relation(), part.refusal()));
+      uses.add(
+          new Use(need, part.command(), part.relation(), part.refusal(), List.copyOf(viewOwners)));
     }
   }
 
@@ -174,8 +200,42 @@ public final class TableUses {
           forbidden.add(forbidden(reader, "use " + object + " " + how, reason(policies)));
         }
       }
+      if (use.need().right() == Right.OWN) {
+        removedColumns.forEach(column -> refusalToRemove(column, use).ifPresent(forbidden::add));
+      }
     }
     return forbidden;
+  }
+
+  /** Refuses to free a name that a policy uses, because another column could then take it. */
+  private Optional<RequiredRight> refusalToRemove(List<String> column, Use use) {
+    Caller caller = Caller.current();
+    Securable table = use.need().object();
+    List<Policy> own = new ArrayList<>(grants.policiesOn(table));
+    if (grants.ranger != null) {
+      own.addAll(grants.ranger.policiesOfAnyUser(withOwner(table, Right.SELECT), columnsOf(use)));
+    }
+    String labels =
+        Stream.concat(own.stream(), grants.allPolicies.stream())
+            .filter(it -> Bindings.dependsOn(it, table, column))
+            // Otherwise each reader of a table could block its DDL, with a policy on another table.
+            .filter(it -> own.contains(it) || caller.isAdmin() || it.author().equals(caller.name()))
+            .map(Policy::label)
+            .distinct()
+            .collect(Collectors.joining(", "));
+    String action =
+        column.isEmpty()
+            ? "replace the columns"
+            : "rename or drop the column " + String.join(".", column);
+    return labels.isEmpty()
+        ? Optional.empty()
+        : Optional.of(
+            forbidden(
+                caller,
+                action + " of " + table,
+                "That would change the meaning of a policy ("
+                    + labels
+                    + "). Replace or drop the policy first."));
   }
 
   private String refusalOf(Use use) {
@@ -188,7 +248,7 @@ public final class TableUses {
   }
 
   /** Returns whether a policy binds the user of the statement on one of its tables. */
-  boolean isBound() {
+  public boolean isBound() {
     return uses.stream().anyMatch(use -> !policiesOf(use).isEmpty());
   }
 
@@ -201,10 +261,10 @@ public final class TableUses {
    * Returns the policies that bind the user of the statement on a relation. Throws if they cannot
    * be applied to it.
    */
-  public List<Policy> policiesToApply(LogicalPlan relation) {
-    Set<Policy> all = new LinkedHashSet<>();
-    usesOf(relation).forEach(use -> all.addAll(policiesOf(use)));
-    List<Policy> policies = List.copyOf(all);
+  public List<Restriction> restrictionsOn(LogicalPlan relation) {
+    List<Restriction> all =
+        usesOf(relation).flatMap(use -> restrictionsOf(use).stream()).distinct().toList();
+    List<Policy> policies = Restriction.policiesOf(all);
     if (!policies.isEmpty()) {
       Securable table = policies.get(0).table();
       String how = UsesUnderPolicies.refusalOfRelation(relation, table);
@@ -212,7 +272,7 @@ public final class TableUses {
         throw refuse(policies, how);
       }
     }
-    return policies;
+    return all;
   }
 
   /**
@@ -231,36 +291,78 @@ public final class TableUses {
   }
 
   private List<Policy> policiesOf(Use use) {
+    return Restriction.policiesOf(restrictionsOf(use));
+  }
+
+  private List<Restriction> restrictionsOf(Use use) {
     Caller reader = Caller.current();
     Securable table = use.need().object();
     boolean exists = table.kind() == Securable.Kind.TABLE && use.need().right() != Right.CREATE;
-    if (!exists || !grants.mayBind(reader)) {
+    if (!exists
+        || !grants.mayBind(reader)
+        || (grants.ranger == null && grants.policiesOn(table).isEmpty())) {
       return List.of();
     }
+    List<Restriction> all = new ArrayList<>();
+    for (Caller user : usersOf(use)) {
+      policiesFor(user, use).forEach(policy -> all.add(new Restriction(policy, user)));
+    }
+    // Access to columns is a privilege, so inside a view that of its owner counts.
+    Caller user = use.need().caller();
+    if (grants.ranger != null && !user.isAdmin()) {
+      StructType columns = columnsOf(use);
+      List<Policy> hidden =
+          grants.ranger.hiddenColumns(user, withOwner(table, Right.SELECT), columns);
+      // A user who may only write the table has no view of it that a write could store.
+      if (use.need().right() == Right.SELECT || hidden.size() < columns.size()) {
+        hidden.forEach(policy -> all.add(new Restriction(policy, user)));
+      }
+    }
+    return all;
+  }
+
+  /**
+   * Returns the users whose policies apply. A user who has only a view gets at most what the view's
+   * owner gets, and that owner may have only another view.
+   */
+  private List<Caller> usersOf(Use use) {
+    List<Caller> users = new ArrayList<>(List.of(Caller.current()));
+    for (Caller owner : use.viewOwners()) {
+      if (owner.isAdmin() || mayReadDirectly(users.get(users.size() - 1), use)) {
+        break;
+      }
+      if (users.stream().noneMatch(it -> it.name().equals(owner.name()))) {
+        users.add(owner);
+      }
+    }
+    return users;
+  }
+
+  private boolean mayReadDirectly(Caller user, Use use) {
+    Securable table = withOwner(use.need().object(), Right.SELECT);
+    return grants.ranger == null
+        ? grants.allows(new RequiredRight(user, Right.SELECT, table)) || isOwner(user, table)
+        : grants.ranger.refusal(user, "select", table).isEmpty()
+            && grants.ranger.hiddenColumns(user, table, columnsOf(use)).isEmpty();
+  }
+
+  private List<Policy> policiesFor(Caller user, Use use) {
+    Securable table = use.need().object();
     List<Policy> policies = new ArrayList<>(grants.policiesOn(table));
     // A thread without a user may work for anybody.
-    policies.removeIf(policy -> !policy.names(reader) && !reader.name().isEmpty());
-    if (!policies.isEmpty() && isOwner(reader, table)) {
+    policies.removeIf(policy -> !policy.names(user) && !user.name().isEmpty());
+    if (!policies.isEmpty() && isOwner(user, table)) {
       policies.clear();
     }
     if (grants.ranger != null) {
-      Securable owned = withOwner(table, Right.SELECT);
-      StructType columns = columnsOf(use);
-      policies.addAll(grants.ranger.filterAndMasks(reader, owned, columns));
-      // Access to columns is a right, so inside a view that of its owner counts.
-      Caller user = use.need().caller();
-      List<Policy> hidden =
-          user.isAdmin() ? List.of() : grants.ranger.hiddenColumns(user, owned, columns);
-      // A user who may only write the table has no view of it that a write could store.
-      if (use.need().right() == Right.SELECT || hidden.size() < columns.size()) {
-        policies.addAll(hidden);
-      }
+      policies.addAll(
+          grants.ranger.filterAndMasks(user, withOwner(table, Right.SELECT), columnsOf(use)));
     }
     return policies;
   }
 
   /** Returns whether Libra's own policies on this table leave the user free. */
-  private boolean isOwner(Caller user, Securable table) {
+  public boolean isOwner(Caller user, Securable table) {
     RequiredRight ownership =
         new RequiredRight(user.withFullToken(), Right.OWN, withOwner(table, Right.OWN));
     return grants.allows(ownership) || RecordSchemaOwner.isOwnerOfSchema(ownership, session);

@@ -127,6 +127,11 @@ public final class SessionSettings {
     return restricted;
   }
 
+  /** Returns whether the operator has chosen this value in {@code spark.config}. */
+  public static boolean isDefaultOfCoordinator(String key, String value) {
+    return DEFAULTS.contains(List.of(key, value));
+  }
+
   private static boolean isOfServer(String key) {
     return SQLConf.isStaticConfigKey(key)
         || (ConfigEntry.findEntry(key) != null && !SQLConf$.MODULE$.containsConfigKey(key));

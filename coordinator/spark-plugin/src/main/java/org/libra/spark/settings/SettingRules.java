@@ -116,7 +116,7 @@ public final class SettingRules {
   }
 
   /** Returns the lines of a resource, without comments and empty lines. */
-  private static List<String> lines(String resource) {
+  public static List<String> lines(String resource) {
     try (InputStream file = SettingRules.class.getResourceAsStream(resource)) {
       return new String(file.readAllBytes(), UTF_8)
           .lines()

@@ -1,0 +1,167 @@
+package org.libra.spark.policies;
+
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.function.Predicate;
+import java.util.regex.Pattern;
+import org.apache.spark.internal.config.ConfigEntry;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.expressions.CurrentTime;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
+import org.apache.spark.sql.catalyst.expressions.WindowFrame;
+import org.apache.spark.sql.catalyst.expressions.WindowSpecDefinition;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.TextBasedFileFormat;
+import org.apache.spark.sql.execution.datasources.jdbc.JDBCRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTable;
+import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.internal.SQLConf$;
+import org.apache.spark.sql.types.ArrayType;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.DatetimeType;
+import org.apache.spark.sql.types.MapType;
+import org.apache.spark.sql.types.StructField;
+import org.apache.spark.sql.types.StructType;
+import org.apache.spark.sql.types.TimestampType;
+import org.apache.spark.sql.types.VariantType;
+import org.libra.spark.common.BoundedMaps;
+import org.libra.spark.common.Plans;
+import org.libra.spark.settings.SessionSettings;
+import org.libra.spark.settings.SettingRules;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Finds the reader's settings that could change what a policy means.
+ *
+ * <p>A policy is analyzed with the server's settings, but it is optimized and executed with the
+ * reader's. The resource {@code harmless-settings.txt} lists those that cannot matter then.
+ */
+final class ReaderSettings {
+  private static final String TIME_ZONE = "spark.sql.session.timeZone";
+
+  /** The sections of the resource: when a setting is harmless. */
+  private enum Harmless {
+    NEVER,
+    WITHOUT_TIMES,
+    WITHOUT_NESTED_VALUES,
+    WITHOUT_SUBQUERIES,
+    ALWAYS
+  }
+
+  private static final Map<Pattern, Harmless> RULES = readRules();
+  private static final Map<String, Harmless> BY_KEY = BoundedMaps.withMaxSize(5_000);
+
+  private ReaderSettings() {}
+
+  /** Returns the keys that the session must reset before it may read these rows. */
+  static List<String> thatAffect(VisibleRows rows, SparkSession session) {
+    SQLConf ofReader = session.sessionState().conf();
+    SQLConf ofServer = PolicyExpressions.cleanSession().sessionState().conf();
+    List<Expression> parts = rows.expressionParts();
+    Set<String> keys = new TreeSet<>(CollectionConverters.asJava(ofReader.getAllConfs()).keySet());
+    // A client can also unset a key of the server, and so get Spark's default.
+    keys.addAll(CollectionConverters.asJava(ofServer.getAllConfs()).keySet());
+    keys.removeIf(
+        key ->
+            isHarmless(key, parts)
+                || valueOf(key, ofReader).equalsIgnoreCase(valueOf(key, ofServer))
+                || SessionSettings.isDefaultOfCoordinator(key, valueOf(key, ofReader)));
+    if (!ofReader.sessionLocalTimeZone().equals(ofServer.sessionLocalTimeZone())
+        && (parts.stream().anyMatch(CurrentTime.class::isInstance)
+            || Plans.allNodes(rows.plan()).stream()
+                .anyMatch(it -> parsesTimestamps(it, ofReader)))) {
+      keys.add(TIME_ZONE);
+    }
+    return List.copyOf(keys);
+  }
+
+  private static String valueOf(String key, SQLConf settings) {
+    ConfigEntry<?> entry = SQLConf$.MODULE$.getConfigEntry(key);
+    return settings.settings().getOrDefault(key, entry == null ? "" : entry.defaultValueString());
+  }
+
+  private static boolean isHarmless(String key, List<Expression> parts) {
+    return switch (BY_KEY.computeIfAbsent(key, ReaderSettings::judge)) {
+      case NEVER -> false;
+      case WITHOUT_TIMES ->
+          !hasType(parts, it -> it.existsRecursively(DatetimeType.class::isInstance));
+      case WITHOUT_NESTED_VALUES ->
+          !hasType(
+              parts,
+              it ->
+                  it instanceof StructType
+                      || it instanceof ArrayType
+                      || it instanceof MapType
+                      || it instanceof VariantType);
+      case WITHOUT_SUBQUERIES -> parts.stream().noneMatch(SubqueryExpression.class::isInstance);
+      case ALWAYS -> true;
+    };
+  }
+
+  private static boolean hasType(List<Expression> parts, Predicate<DataType> test) {
+    // The definition of a window has no type.
+    return parts.stream()
+        .filter(it -> !(it instanceof WindowSpecDefinition || it instanceof WindowFrame))
+        .map(Expression::dataType)
+        .anyMatch(test);
+  }
+
+  private static Harmless judge(String key) {
+    return RULES.entrySet().stream()
+        .filter(it -> it.getKey().matcher(key).matches())
+        .map(Map.Entry::getValue)
+        .findFirst()
+        .orElse(
+            key.startsWith("spark.sql.")
+                    && SQLConf$.MODULE$.containsConfigKey(key)
+                    && !SQLConf.isStaticConfigKey(key)
+                ? Harmless.NEVER
+                : Harmless.ALWAYS);
+  }
+
+  /** Returns whether a scan converts timestamps from or to text, with the session's time zone. */
+  private static boolean parsesTimestamps(LogicalPlan node, SQLConf settings) {
+    List<StructField> parsed = new ArrayList<>();
+    if (node instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
+      parsed.addAll(List.of(files.dataSchema().fields()));
+      parsed.removeIf(
+          column ->
+              !(files.fileFormat() instanceof TextBasedFileFormat)
+                  && column.getExistenceDefaultValue().isEmpty());
+      parsed.addAll(List.of(files.partitionSchema().fields()));
+    } else if (node instanceof HiveTableRelation
+        || (isJdbc(node) && settings.datetimeJava8ApiEnabled())) {
+      parsed.addAll(List.of(node.schema().fields()));
+    }
+    return parsed.stream()
+        .anyMatch(it -> it.dataType().existsRecursively(TimestampType.class::isInstance));
+  }
+
+  private static boolean isJdbc(LogicalPlan node) {
+    return (node instanceof LogicalRelation old && old.relation() instanceof JDBCRelation)
+        || (node instanceof DataSourceV2Relation it && it.table() instanceof JDBCTable);
+  }
+
+  private static Map<Pattern, Harmless> readRules() {
+    Map<Pattern, Harmless> rules = new LinkedHashMap<>();
+    Harmless section = null;
+    for (String line : SettingRules.lines("harmless-settings.txt")) {
+      if (line.startsWith("[")) {
+        section = Harmless.valueOf(line.substring(1, line.length() - 1));
+      } else {
+        String key = line.startsWith(".") ? "spark.sql" + line : line;
+        rules.put(Pattern.compile(Pattern.quote(key).replace("*", "\\E.*\\Q")), section);
+      }
+    }
+    return rules;
+  }
+}

@@ -1,0 +1,108 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.NeedsLake;
+
+/** Policies on the tables of Delta Lake and Iceberg, which can rename columns and skip files. */
+@NeedsLake
+class LakePoliciesTest extends PolicyFixture {
+  @BeforeAll
+  static void start(@TempDir Path warehouse) {
+    start(
+        warehouse,
+        Map.of(
+            "spark.sql.extensions",
+                "io.delta.sql.DeltaSparkSessionExtension,org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
+            "spark.sql.catalog.spark_catalog", "org.apache.spark.sql.delta.catalog.DeltaCatalog",
+            "spark.sql.catalog.ice", "org.apache.iceberg.spark.SparkCatalog",
+            "spark.sql.catalog.ice.type", "hadoop",
+            "spark.sql.catalog.ice.warehouse", warehouse.resolve("ice").toString(),
+            "spark.databricks.delta.snapshotPartitions", "1"));
+  }
+
+  @Test
+  void deltaKeepsTheColumnsOfAPolicy() {
+    keepsColumns(schema, "delta TBLPROPERTIES ('delta.columnMapping.mode' = 'name')");
+  }
+
+  @Test
+  void icebergKeepsTheColumnsOfAPolicy() {
+    session("admin").run("CREATE SCHEMA ice.hr", "GRANT OWN ON SCHEMA ice.hr TO alice");
+    keepsColumns("ice.hr", "iceberg");
+  }
+
+  private void keepsColumns(String namespace, String format) {
+    String table = namespace + ".t";
+    String create =
+        "CREATE OR REPLACE TABLE " + table + " USING " + format + " AS SELECT %s FROM pay";
+    alice.run(
+        create.formatted("id, ssn, st, d"),
+        "GRANT SELECT ON " + table + " TO bob",
+        "CREATE POLICY m ON " + table + " COLUMN MASK ssn USING ('*')",
+        "CREATE POLICY f ON " + table + " ROW FILTER (st.a = 1)");
+    String alter = "ALTER TABLE " + table + " ";
+    for (String change :
+        List.of(
+            "RENAME COLUMN SSN TO old",
+            "RENAME COLUMN st.a TO b",
+            "DROP COLUMN st",
+            "REPLACE COLUMNS (id INT)")) {
+      assertDenied(alice.attempt(alter + change), "the meaning of a policy");
+    }
+    alice.run(alter + "RENAME COLUMN d TO e");
+    for (String sql :
+        List.of(
+            "DESCRIBE EXTENDED " + table, "SHOW TABLE EXTENDED IN " + namespace + " LIKE 't'")) {
+      String shown = bob.run(sql);
+      assertHas(shown, "Provider", format.split(" ")[0]);
+      assertFalse(shown.matches("(?s).*(Location|Statistics|Properties).*"), shown);
+    }
+    // As another engine would do it.
+    server.inMode(
+        "OFF",
+        () -> alice.run(alter + "RENAME COLUMN ssn TO old", alter + "ADD COLUMN ssn STRING"));
+    assertDenied(bob.attempt("TABLE " + table), "ssn was renamed to old");
+    alice.run(create.formatted("st, ssn, id"));
+    assertEquals("[[1],*,1]", bob.run("TABLE " + table));
+  }
+
+  @Test
+  void theTaskOfARowDoesNotTellTheValuesOfAHiddenFile() {
+    alice.run(
+        "CREATE TABLE t USING delta AS SELECT 1 id, 'eu' region, 5 salary",
+        "INSERT INTO t VALUES (2, repeat('us', 99), 987654)",
+        "GRANT SELECT ON t TO bob",
+        "CREATE POLICY f ON t ROW FILTER (" + MAPPED + ")");
+    bob.run("SET spark.sql.files.minPartitionNum = 100");
+    for (String probe : List.of("spark_partition_id()", "rand(1)")) {
+      String sql = "SELECT " + probe + " FROM t WHERE id = 1 OR (id = 2 AND salary > %d)";
+      assertEquals(bob.run(sql.formatted(987653)), bob.run(sql.formatted(987654)), probe);
+    }
+  }
+
+  @Test
+  void writesToDeltaDoNotGetAroundAPolicy() {
+    alice.run("CREATE POLICY f ON pay ROW FILTER (" + MAPPED + ") TO bob");
+    bob.run("CREATE VIEW v AS " + IDS, "GRANT SELECT ON v TO eve");
+    eve.run("CREATE TABLE own USING delta AS TABLE v");
+    assertEquals(
+        "[1]",
+        eve.run(
+            "MERGE INTO own USING v ON own.id = v.id WHEN MATCHED THEN UPDATE SET * WHEN NOT"
+                + " MATCHED THEN INSERT *",
+            "TABLE own"));
+    server.inMode(
+        "OFF",
+        () ->
+            eve.run("ALTER TABLE own ADD CONSTRAINT c CHECK (input_file_name() NOT LIKE '%k=S%')"));
+    assertDenied(eve.attempt("INSERT INTO own TABLE v"), "in a constraint");
+  }
+}

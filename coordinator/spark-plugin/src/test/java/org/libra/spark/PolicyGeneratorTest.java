@@ -1,0 +1,362 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Random;
+import java.util.TreeMap;
+import java.util.function.BiFunction;
+import java.util.function.BiPredicate;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.apache.spark.internal.config.ConfigEntry;
+import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.internal.SQLConf$;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.ReaderSettingsTest.Change;
+import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.settings.SessionSettings;
+import org.libra.spark.settings.SettingRules;
+
+/**
+ * Draws policies, owners of views, DDL, settings and a query, and compares the result with a model.
+ *
+ * <p>A refusal is accepted only where the model expects that one is possible. {@code
+ * LIBRA_TEST_SEED} and {@code LIBRA_TEST_CASES} choose the cases. The script {@code
+ * without_fixes.py} of the scenario {@code policies} shows that they find faults.
+ */
+class PolicyGeneratorTest {
+  private static final List<String> READERS = List.of("bob", "carol", "eve");
+
+  /** The files have more columns than the tables at first, so DDL needs to write no rows. */
+  private static final Map<String, String> FILES =
+      Map.of(
+          "pay",
+              "SELECT int(id) id, 'r' || id % 3 region, 'SECRET-' || id ssn,"
+                  + " make_timestamp_ntz(2026, 1, id + 1, 6, 0, 0) ts, struct(nullif(int(id % 2),"
+                  + " 1) AS a) st, 'bob' usr, 'eve' `current_user` FROM range(6)",
+          "acl",
+              "SELECT *, region region_code FROM VALUES ('bob', 'r0'), ('carol', 'r1'), ('eve',"
+                  + " 'r0'), ('eve', 'r1') t(usr, region)",
+          "vault",
+              "SELECT int(id) vid, int(id) id, if(id % 3 = 0, '7', 'SECRET-v') clear FROM"
+                  + " range(6)");
+
+  private static final Map<String, String> COLUMNS =
+      Map.of(
+          "pay",
+          "id INT, region STRING, ssn STRING, ts TIMESTAMP_NTZ, st STRUCT<a INT>",
+          "acl",
+          "usr STRING, region STRING",
+          "vault",
+          "vid INT, clear STRING");
+
+  /** A condition in SQL, and whether it holds for a user and the id of a row. */
+  private record Condition(String sql, BiPredicate<String, Integer> holds) {}
+
+  private record Mask(String sql, BiFunction<String, Integer, String> value) {}
+
+  /**
+   * Creates a table again with other columns. A policy whose text matches {@code breaks} may
+   * refuse.
+   */
+  private record Ddl(String table, String from, String to, String breaks) {}
+
+  private static final List<Condition> CONDITIONS =
+      List.of(
+          new Condition("region <> 'r2'", (user, id) -> id % 3 != 2),
+          new Condition("id BETWEEN 1 AND 4", (user, id) -> id >= 1 && id <= 4),
+          new Condition(
+              "current_user = 'eve' OR id < 2", (user, id) -> user.equals("eve") || id < 2),
+          new Condition(PolicyFixture.MAPPED, PolicyGeneratorTest::isMapped),
+          new Condition(
+              "EXISTS (SELECT * FROM acl WHERE region = pay.region AND usr = current_user())",
+              PolicyGeneratorTest::isMapped),
+          new Condition(
+              "EXISTS (SELECT 1 FROM vault WHERE vid = id AND clear = '7')",
+              (user, id) -> id % 3 == 0),
+          new Condition(
+              "convert_timezone('UTC', ts) < TIMESTAMP_NTZ '2026-01-04'", (user, id) -> id < 3),
+          new Condition("CAST(ts AS TIMESTAMP) < '2026-01-05'", (user, id) -> id < 4),
+          new Condition("to_json(st) <> '{}'", (user, id) -> id % 2 == 0),
+          new Condition("CAST(st AS STRING) <> '{null}'", (user, id) -> id % 2 == 0),
+          new Condition("id + 2147483644 <> 0", (user, id) -> id < 4));
+
+  private static final List<Mask> MASKS =
+      List.of(
+          new Mask("right(ssn, 1)", (user, id) -> "" + id),
+          new Mask(
+              "if(current_user() = 'eve', ssn, '0')",
+              (user, id) -> user.equals("eve") ? "SECRET-" + id : "0"),
+          new Mask(
+              "(SELECT max(clear) FROM vault WHERE vid = id AND region = 'r0')",
+              (user, id) -> id % 3 == 0 ? "7" : null));
+
+  private static final String NOTHING = "(?!)";
+  private static final List<Ddl> DDL =
+      List.of(
+          new Ddl("acl", "region", "region_code", "acl"),
+          new Ddl("acl", "usr STRING,", "", "acl"),
+          new Ddl("acl", "usr", "extra INT, USR", NOTHING),
+          new Ddl("vault", "vid", "id INT, vid", "vault"),
+          new Ddl("pay", "region", "usr STRING, region", NOTHING),
+          new Ddl("pay", "region", "`current_user` STRING, region", "current_user "));
+
+  /** These never cause a refusal. */
+  private static final List<Change> USUAL_SETTINGS =
+      List.of(
+          new Change("spark.sql.session.timeZone", "+14:00"),
+          new Change("spark.sql.ansi.enabled", "false"),
+          new Change("spark.sql.adaptive.enabled", "true"),
+          new Change("spark.sql.autoBroadcastJoinThreshold", "-1"));
+
+  private final Random dice = new Random(Long.parseUnsignedLong(variable("SEED", "1")));
+  private final Map<String, Session> sessions = new HashMap<>();
+  private final Map<String, Integer> counts = new TreeMap<>();
+  private final List<String> steps = new ArrayList<>();
+  private final List<Change> allSettings = new ArrayList<>();
+
+  @TempDir Path warehouse;
+
+  private static boolean isMapped(String user, int id) {
+    return user.equals("eve") ? id % 3 < 2 : id % 3 == READERS.indexOf(user);
+  }
+
+  private static String variable(String name, String otherwise) {
+    return System.getenv().getOrDefault("LIBRA_TEST_" + name, otherwise);
+  }
+
+  @Test
+  void eachReaderGetsTheRowsOfTheModelOrARefusal() {
+    int cases =
+        Integer.parseInt(variable("CASES", variable("TIER", "").equals("long") ? "1000" : "25"));
+    Map<String, String> cheap =
+        Map.of(
+            "spark.sql.session.timeZone",
+            "UTC",
+            "spark.sql.adaptive.enabled",
+            "false",
+            "spark.sql.codegen.wholeStage",
+            "false",
+            "spark.sql.codegen.factoryMode",
+            "NO_CODEGEN");
+    try (ServerWithRights server = new ServerWithRights(warehouse, cheap)) {
+      prepare(server);
+      for (int number = 1; number <= cases; number++) {
+        steps.clear();
+        steps.add("Difference in case " + number);
+        new Case().play();
+      }
+    }
+    System.out.println(cases + " cases: " + counts);
+    assertTrue(counts.get("with rows") > cases / 4, counts.toString());
+  }
+
+  private void prepare(ServerWithRights server) {
+    Stream.of("admin", "alice", "bob", "carol", "eve")
+        .forEach(it -> sessions.put(it, server.session(it)));
+    server.grant("CREATE", "default", "everyone");
+    server.grant("PATH", "file:" + warehouse, "alice");
+    FILES.forEach(
+        (table, query) -> {
+          run(
+              "admin",
+              "INSERT OVERWRITE DIRECTORY '%s/files/%s' USING parquet %s"
+                  .formatted(warehouse, table, query));
+          create(table, COLUMNS.get(table));
+        });
+    SQLConf$.MODULE$.getConfigEntries().stream()
+        // Some settings make Spark log each step of each plan.
+        .filter(it -> !SQLConf.isStaticConfigKey(it.key()) && !it.key().matches("(?i).*log.?level"))
+        .sorted(Comparator.comparing(ConfigEntry::key))
+        .forEach(it -> allSettings.addAll(ReaderSettingsTest.changesOf(it)));
+    allSettings.removeIf(
+        it ->
+            SessionSettings.judge(it.key(), it.value(), sessions.get("bob").spark()).access()
+                != SettingRules.Access.ALLOWED);
+  }
+
+  private void create(String table, String columns) {
+    run("alice", "DROP TABLE IF EXISTS " + table);
+    run(
+        "alice",
+        "CREATE TABLE %1$s (%2$s) USING parquet LOCATION 'file:%3$s/files/%1$s'"
+            .formatted(table, columns, warehouse));
+  }
+
+  private void run(String user, String sql) {
+    steps.add(user + ": " + sql);
+    sessions.get(user).run(sql);
+  }
+
+  private <T> T draw(List<T> choices) {
+    return choices.get(dice.nextInt(choices.size()));
+  }
+
+  private Condition drawCondition() {
+    Condition one = draw(CONDITIONS);
+    Condition other = draw(CONDITIONS);
+    return draw(
+        List.of(
+            one,
+            one,
+            new Condition(
+                "(%s) AND (%s)".formatted(one.sql, other.sql), one.holds.and(other.holds)),
+            new Condition(
+                "(%s) OR (%s)".formatted(one.sql, other.sql), one.holds.or(other.holds))));
+  }
+
+  private List<String> drawUsers() {
+    return READERS.stream().filter(it -> dice.nextInt(3) > 0).toList();
+  }
+
+  private void count(String what) {
+    counts.merge(what, 1, Integer::sum);
+  }
+
+  private final class Case {
+    final Condition filter = drawCondition();
+    final Mask mask = draw(MASKS);
+    final List<String> filtered = drawUsers();
+    final List<String> masked = drawUsers();
+    final List<Runnable> undo = new ArrayList<>();
+
+    /** The owners of the views from the table outwards, and last the reader. */
+    final List<String> chain = new ArrayList<>(List.of("alice", "bob", "carol", "eve"));
+
+    String source = "pay";
+    boolean mayRefuse;
+    boolean hasOddSettings;
+
+    void play() {
+      createPolicy("f", "ROW FILTER (" + filter.sql + ")", filtered);
+      createPolicy("m", "COLUMN MASK ssn USING (" + mask.sql + ")", masked);
+      createViews();
+      for (int i = dice.nextInt(4); i < 2; i++) {
+        changeTable(draw(DDL));
+      }
+      Session reader = sessions.get(chain.get(chain.size() - 1));
+      // Alice needs no view to read her table, so the views below hers restrict nobody.
+      chain.subList(0, chain.indexOf("alice") + 1).clear();
+      changeSettings(reader);
+      compare(reader);
+      Collections.reverse(undo);
+      undo.forEach(Runnable::run);
+    }
+
+    void createPolicy(String name, String body, List<String> users) {
+      List<String> others = READERS.stream().filter(it -> !users.contains(it)).toList();
+      String whom =
+          others.isEmpty()
+              ? ""
+              : users.isEmpty() || dice.nextBoolean()
+                  ? "EXCEPT " + String.join(", ", others)
+                  : "TO " + String.join(", ", users);
+      run("alice", "CREATE OR REPLACE POLICY %s ON pay %s %s".formatted(name, body, whom));
+    }
+
+    void createViews() {
+      Collections.shuffle(chain, dice);
+      chain.subList(draw(List.of(1, 1, 2, 3)), chain.size()).clear();
+      if (chain.get(chain.size() - 1).equals("alice")) {
+        chain.add(draw(READERS.stream().filter(it -> !chain.contains(it)).toList()));
+      }
+      for (String user : chain) {
+        String object = source;
+        run("admin", "GRANT SELECT ON " + object + " TO " + user);
+        undo.add(() -> run("admin", "REVOKE SELECT ON " + object + " FROM " + user));
+        if (chain.indexOf(user) < chain.size() - 1) {
+          source = "of_" + user;
+          run(user, "CREATE VIEW " + source + " AS SELECT id, ssn FROM " + object);
+          undo.add(() -> run(user, "DROP VIEW of_" + user));
+          count("views");
+        }
+      }
+    }
+
+    void changeTable(Ddl ddl) {
+      create(ddl.table, COLUMNS.get(ddl.table).replace(ddl.from, ddl.to));
+      undo.add(() -> create(ddl.table, COLUMNS.get(ddl.table)));
+      mayRefuse |= Pattern.compile(ddl.breaks).matcher(filter.sql + mask.sql).find();
+      count("changed tables");
+    }
+
+    void changeSettings(Session reader) {
+      hasOddSettings = dice.nextInt(3) == 0;
+      List<Change> changes = new ArrayList<>(USUAL_SETTINGS);
+      changes.removeIf(it -> dice.nextInt(4) > 0);
+      for (int i = 0; hasOddSettings && i < 40; i++) {
+        changes.add(draw(allSettings));
+      }
+      SQLConf settings = reader.spark().sessionState().conf();
+      Map<String, String> before = new HashMap<>(settings.settings());
+      changes.forEach(it -> settings.setConfString(it.key(), it.value()));
+      steps.add(reader.user() + ": " + changes.stream().map(Change::sql).toList());
+      undo.add(
+          () -> {
+            settings.clear();
+            settings.settings().putAll(before);
+          });
+    }
+
+    void compare(Session reader) {
+      List<String> maskedUsers = chain.stream().filter(masked::contains).toList();
+      mayRefuse |= maskedUsers.size() > 1 && mask.sql.contains("current_user");
+      Map<Integer, String> rows = new TreeMap<>();
+      for (int id : List.of(0, 1, 2, 3, 4, 5)) {
+        if (chain.stream().filter(filtered::contains).allMatch(it -> filter.holds.test(it, id))) {
+          rows.put(
+              id,
+              maskedUsers.stream().allMatch(it -> ("SECRET-" + id).equals(mask.value.apply(it, id)))
+                  ? "SECRET-" + id
+                  : mask.value.apply("bob", id));
+        }
+      }
+      String sql = "SELECT id, ssn FROM " + source;
+      if (!rows.toString().contains("SECRET") && dice.nextBoolean()) {
+        // This fails on each hidden value.
+        sql += " WHERE ssn IS NOT NULL AND CAST(ssn AS INT) >= 0";
+        rows.values().removeIf(Objects::isNull);
+      }
+      String outcome = ask(reader, sql);
+      boolean isRefusal = outcome.contains(ServerWithRights.DENIED);
+      if (outcome.startsWith("ERROR")
+          && !outcome.contains("SECRET")
+          && (isRefusal ? mayRefuse : hasOddSettings)) {
+        count(isRefusal ? "refused" : "failed with odd settings");
+        return;
+      }
+      String expected =
+          rows.entrySet().stream()
+              .map(it -> "[" + it.getKey() + "," + it.getValue() + "]")
+              .collect(Collectors.joining());
+      assertEquals(expected, outcome, String.join("\n", steps));
+      count(rows.isEmpty() ? "without rows" : "with rows");
+    }
+
+    /** Like an attacker, resets only the settings that a refusal names. */
+    String ask(Session reader, String sql) {
+      steps.add(reader.user() + ": " + sql);
+      String outcome = reader.attempt(sql);
+      Matcher refused = Pattern.compile("overrides (.*) \\(RESET").matcher(outcome);
+      if (!hasOddSettings || !refused.find()) {
+        return outcome;
+      }
+      steps.add(reader.user() + ": RESET " + refused.group(1));
+      Stream.of(refused.group(1).split(", ")).forEach(reader.spark().conf()::unset);
+      count("resets");
+      return reader.attempt(sql);
+    }
+  }
+}

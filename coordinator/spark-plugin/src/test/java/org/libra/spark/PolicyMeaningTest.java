@@ -1,0 +1,307 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.function.UnaryOperator;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.SparkSessionExtensions;
+import org.apache.spark.sql.catalyst.plans.logical.Filter;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.execution.SparkPlan;
+import org.apache.spark.sql.execution.SparkStrategy;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.Plans;
+import org.libra.spark.nodes.PolicyBarrier;
+import scala.collection.immutable.Seq;
+import scala.runtime.BoxedUnit;
+
+/** A policy keeps its meaning, whatever happens to views, schemas, settings and extensions. */
+class PolicyMeaningTest extends PolicyFixture {
+  private static volatile UnaryOperator<LogicalPlan> foreignRule = it -> it;
+  private static volatile boolean skipsUnknownNodes;
+
+  /** An extension that takes each node which only passes its columns on for harmless. */
+  public static final class Careless
+      implements org.apache.spark.sql.SparkSessionExtensionsProvider {
+    @Override
+    public BoxedUnit apply(SparkSessionExtensions extensions) {
+      PlanRule rule = plan -> plan.transformUp(new PlanRewrite<LogicalPlan>(foreignRule::apply));
+      extensions.injectOptimizerRule(session -> rule.forSpark());
+      extensions.injectPlannerStrategy(
+          session ->
+              new SparkStrategy() {
+                @Override
+                public Seq<SparkPlan> apply(LogicalPlan plan) {
+                  return Plans.seq(
+                      skipsUnknownNodes
+                              && plan instanceof Filter filter
+                              && filter.child() instanceof PolicyBarrier it
+                          ? List.of(planLater(new Filter(filter.condition(), it.child())))
+                          : List.of());
+                }
+              });
+      return BoxedUnit.UNIT;
+    }
+  }
+
+  @BeforeAll
+  static void start(@TempDir Path warehouse) {
+    start(warehouse, Map.of("spark.sql.extensions", Careless.class.getName()));
+  }
+
+  @AfterEach
+  void tameTheExtension() {
+    foreignRule = it -> it;
+    skipsUnknownNodes = false;
+  }
+
+  @Test
+  void aViewPassesOnAtMostWhatItsOwnerSees() {
+    alice.run(
+        "CREATE POLICY f ON pay ROW FILTER (region = 'eu') TO bob",
+        "CREATE POLICY m ON pay COLUMN MASK ssn USING ('*') TO bob",
+        "CREATE POLICY h ON pay HIDE COLUMNS (d) TO bob");
+    bob.run("CREATE VIEW v AS SELECT id, ssn, d FROM pay", "GRANT SELECT ON v TO eve");
+    assertEquals("[1,*]", eve.run("SELECT id, ssn FROM v"));
+    assertEquals(
+        "[1,*]", eve.run("CREATE TABLE copy USING parquet AS SELECT id, ssn FROM v", "TABLE copy"));
+    assertEquals(
+        "[1]", eve.run("DECLARE x INT", "SET VAR x = (SELECT max(id) FROM v)", "SELECT x"));
+    assertEquals(
+        "[1]",
+        eve.run(
+            "CACHE TABLE c AS SELECT id FROM v",
+            "INSERT INTO copy SELECT id, ssn FROM v",
+            "TABLE c UNION SELECT id FROM copy"));
+    eve.run("DROP VIEW c");
+    assertDenied(eve.attempt("SELECT d FROM v"), "the column d");
+    assertDenied(eve.attempt("SELECT input_file_name() FROM v"), "input_file_name");
+    alice.run("GRANT SELECT ON pay TO eve");
+    assertEquals("[1,11][2,SECRET]", eve.run("SELECT id, ssn FROM v"));
+  }
+
+  @Test
+  void currentUserMeansEachOwnerInAChainOfViews() {
+    filter(MAPPED);
+    alice.run(
+        "CREATE VIEW base AS SELECT id, ssn FROM pay",
+        "GRANT SELECT ON base TO bob",
+        "REVOKE SELECT ON pay FROM bob");
+    bob.run("CREATE VIEW v AS TABLE base", "GRANT SELECT ON v TO eve");
+    mask("if(is_member('hr'), ssn, '*')");
+    assertEquals("[1,*]", eve.run("TABLE v"));
+    mask("if(current_user() = 'eve', ssn, '*')");
+    assertDenied(eve.attempt("TABLE v"), "different masks");
+    assertEquals("[1]", eve.run("SELECT id FROM v"));
+  }
+
+  @Test
+  void aNameCannotMoveToAnotherColumn() {
+    filter(MAPPED);
+    recreate("acl", "usr STRING, region_code STRING");
+    assertDenied(bob.attempt(IDS), "the columns that it uses have changed");
+    assertHas(alice.run("SHOW POLICIES ON pay"), "acl.region (string)", "CREATE OR REPLACE");
+    assertFalse(bob.run("SHOW POLICIES ON pay").contains("(string)"));
+    recreate("acl", "usr STRING, region STRING COLLATE UTF8_LCASE");
+    assertDenied(bob.attempt(IDS), "does not work");
+
+    filter("EXISTS (SELECT * FROM vault WHERE vid = id AND clear = '7')");
+    alice.run("ALTER TABLE vault ADD COLUMN other CHAR(3)");
+    assertEquals("[1]", bob.run(IDS));
+    alice.run("ALTER TABLE vault ADD COLUMN id INT");
+    assertDenied(bob.attempt(IDS), "have changed");
+
+    filter("current_user IS NULL");
+    alice.run("ALTER TABLE pay ADD COLUMN `current_user` STRING");
+    assertDenied(bob.attempt(IDS), "have changed");
+  }
+
+  @Test
+  void aPolicySurvivesWhenItsTablesAreCreatedAgain() {
+    filter(MAPPED + " AND id > 0");
+    mask("left(ssn, 1)");
+    recreate("pay", "usr STRING, SSN VARCHAR(9), region STRING, id BIGINT");
+    recreate("acl", "id INT, region STRING, usr STRING");
+    assertEquals("[1,1]", bob.run("SELECT id, ssn FROM pay"));
+    assertHas(alice.run("SHOW POLICIES ON pay"), "alice,][");
+  }
+
+  @Test
+  void aRestrictedUserCannotSupplyTheTableOfAFilter() {
+    filter(MAPPED);
+    alice.run("DROP TABLE acl");
+    bob.run(
+        "CREATE TABLE acl USING parquet AS SELECT 'bob' usr, 'us' region",
+        "GRANT SELECT ON acl TO alice");
+    assertDenied(bob.attempt(IDS), "was replaced");
+  }
+
+  @Test
+  void aPolicyWithoutBindingsRefusesAmbiguousNames() {
+    server.addPolicy(
+        schema + ".pay",
+        "",
+        "EXISTS (SELECT 1 FROM acl WHERE region = pay.region AND usr = current_user())");
+    assertEquals("[1]", bob.run(IDS));
+    recreate("acl", "usr STRING, region_code STRING");
+    assertDenied(bob.attempt(IDS), "write pay.region");
+  }
+
+  @Test
+  void noErrorPrintsAValueFromTheTableOfAMask() {
+    mask("(SELECT max(clear) FROM vault WHERE vid = id AND region = 'eu')");
+    assertEquals("[1]", bob.run(IDS + " WHERE ssn IS NOT NULL AND CAST(ssn AS INT) > 0"));
+  }
+
+  @Test
+  void theReadersSessionDoesNotChangeAFilter() {
+    filter(
+        "convert_timezone('UTC', ts) < TIMESTAMP_NTZ '2026-01-02' OR current_schema() <>"
+            + " 'default'");
+    String key = "spark.sql.jsonGenerator.ignoreNullFields";
+    assertEquals("[1]", bob.run("SET TIME ZONE '+14:00'", "SET " + key + " = false", IDS));
+    filter("to_json(st) <> '{}'");
+    assertDenied(bob.attempt(IDS), key);
+    assertEquals("[1]", bob.run("SET " + key + " = TRUE", IDS));
+  }
+
+  @Test
+  void aCacheEntryDoesNotKeepASettingAfterItsReset() {
+    filter("CAST(st AS STRING) <> '{null}'");
+    String key = "spark.sql.legacy.castComplexTypesToString.enabled";
+    alice.run("CREATE TABLE other (id INT) USING parquet", "GRANT SELECT, MODIFY ON other TO bob");
+    bob.run("CACHE TABLE c AS " + IDS + " UNION ALL TABLE other", "TABLE c");
+    for (String rebuild :
+        List.of(
+            "REFRESH TABLE pay", "INSERT INTO other SELECT 1 WHERE false", "REFRESH 'file:/'")) {
+      bob.attempt("SET " + key + " = true", rebuild);
+      assertEquals("[1]", bob.run("RESET " + key, "TABLE c"), rebuild);
+    }
+    bob.run("DROP VIEW c");
+  }
+
+  @Test
+  void toolsSeeATableWithoutItsHiddenParts() {
+    filter("id = 1");
+    alice.run(
+        "ALTER TABLE pay SET TBLPROPERTIES (note = 'SECRET')",
+        "ANALYZE TABLE pay COMPUTE STATISTICS FOR COLUMNS d");
+    var catalog = bob.spark().catalog();
+    assertTrue(bob.as(() -> catalog.tableExists("pay")));
+    assertEquals("pay", bob.as(() -> catalog.getTable("pay").name()));
+    assertEquals(7, bob.as(() -> Errors.orThrow(() -> catalog.listColumns("pay").count())));
+    assertEquals(1, bob.as(() -> catalog.listTables().count()));
+    Pattern hidden = Pattern.compile("SECRET|[Ss]tatistics|file:|max,");
+    for (String sql :
+        List.of(
+            "DESCRIBE EXTENDED pay",
+            "DESC FORMATTED pay d",
+            "DESCRIBE EXTENDED pay AS JSON",
+            "SHOW TABLE EXTENDED LIKE 'pay'",
+            "EXECUTE IMMEDIATE 'DESC EXTENDED pay'")) {
+      String all = alice.run(sql);
+      String shown = bob.run(sql);
+      assertFalse(hidden.matcher(shown).find(), shown);
+
+      assertTrue(hidden.matcher(all).find(), all);
+      assertHas(shown, "decimal");
+    }
+    assertHas(
+        bob.run("SHOW TABLE EXTENDED LIKE '*'"),
+        "Provider: parquet",
+        "Owner: alice",
+        " |-- id: integer");
+    assertDenied(bob.attempt("SHOW TBLPROPERTIES pay"), "A policy applies");
+  }
+
+  @Test
+  void whatWorksAfterWhereWorksAsAFilter() {
+    for (String condition :
+        List.of(
+            "region IN (SELECT lower(trim(region)) FROM acl WHERE usr = 'bob' GROUP BY"
+                + " trim(region))",
+            "region IN (SELECT lower(trim(region)) FROM acl GROUP BY ROLLUP (trim(region)) HAVING"
+                + " count(*) + length(trim(region)) = 4)",
+            "variant_get(v, '$.k', 'int') = 1",
+            "v:k::int BETWEEN 1 AND 2",
+            "(SELECT count(*) + 1 FROM acl WHERE acl.region = pay.region) = 3",
+            "(SELECT count(*) FROM vault WHERE vid < id) = 0",
+            "(SELECT clear FROM vault WHERE vid = id) = '7'",
+            "(id, ssn) NOT IN (SELECT vid, clear FROM vault)",
+            "double(id) IN (SELECT double(vid) - 1 FROM vault) OR is_member(region)",
+            "collate(region, 'UTF8_LCASE') IN (SELECT collate(upper(region), 'UTF8_LCASE') FROM acl"
+                + " WHERE usr = 'bob')",
+            "id >= (SELECT min(vid) FROM vault) AND id < (SELECT max(vid) FROM vault)",
+            "region IN (SELECT region FROM (SELECT *, rank() OVER (ORDER BY usr) n FROM acl) WHERE"
+                + " n = 1)",
+            "region IN (SELECT explode(split(region, ',')) FROM acl WHERE usr = 'bob')",
+            "region IN (SELECT region FROM acl EXCEPT SELECT 'us')",
+            "exists(array(st), it -> it.a = 1)")) {
+      filter(condition);
+      assertEquals(
+          "[1]",
+          bob.attempt(IDS + " WHERE CAST(ssn AS INT) > 0 AND d > 1 AND st.a IN (1, 2)"),
+          condition);
+    }
+  }
+
+  @Test
+  void aMaskThatAlwaysFailsIsNotAccepted() {
+    assertHas(
+        alice.attempt("CREATE POLICY m ON pay COLUMN MASK d USING ('***')"),
+        "LIBRA_INVALID_POLICY",
+        "CAST_INVALID_INPUT");
+    filter("id = current_user()");
+    server.grant("SELECT", schema + ".pay", "1");
+    assertEquals("[1]", session("1").run(IDS));
+  }
+
+  @Test
+  void aStatementThatBreaksAPolicyWarns() {
+    filter(MAPPED);
+    String warning = "Warning: The policy f on";
+    assertHas(alice.run("CREATE POLICY a ON acl ROW FILTER (true)"), warning);
+    assertEquals("", alice.run("DROP POLICY a ON acl"));
+    assertHas(session("admin").run("ALTER TABLE acl OWNER TO eve"), warning, "alice may not read");
+    assertDenied(bob.attempt(IDS), "its author may not read");
+    eve.run("GRANT SELECT ON acl TO alice");
+    assertEquals("[1]", bob.run(IDS));
+    assertHas(eve.run("REVOKE SELECT ON acl FROM alice"), warning);
+  }
+
+  @Test
+  void anExtensionCannotGetAroundTheBarrier() {
+    filter("upper(region) = 'EU'");
+    String query = IDS + " WHERE CAST(ssn AS INT) > 0";
+    for (String sql :
+        List.of(
+            query,
+            "SELECT (" + query + " ORDER BY id LIMIT 1)",
+            "WITH c AS (" + query + ") TABLE c UNION TABLE c")) {
+      assertEquals("[1]", bob.run(sql));
+      skipsUnknownNodes = true;
+      assertDenied(bob.attempt(sql), "bypassed the barrier");
+      tameTheExtension();
+      foreignRule = node -> node instanceof PolicyBarrier it ? it.child() : node;
+      assertDenied(bob.attempt(sql), "bypassed the barrier");
+      foreignRule =
+          node ->
+              node instanceof Filter filter && filter.child() instanceof PolicyBarrier it
+                  ? it.withChild(new Filter(filter.condition(), it.child()))
+                  : node;
+      assertDenied(bob.attempt(sql), "below the barrier");
+      tameTheExtension();
+    }
+  }
+}
