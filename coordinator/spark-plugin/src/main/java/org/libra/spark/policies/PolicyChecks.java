@@ -20,7 +20,7 @@ import org.libra.spark.grants.Restriction;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.nodes.InlineCurrentUser;
 import org.libra.spark.nodes.NullOnError;
-import org.libra.spark.rights.CatalogLookupResult;
+import org.libra.spark.owners.CatalogLookupResult;
 
 /**
  * Tries policies on their tables. Owners are exempt, so their own queries would show no problem.
