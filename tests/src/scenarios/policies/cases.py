@@ -15,14 +15,12 @@ SHORT_QUERIES = ["star", "failing cast in a view"]
 MAY_FAIL = {"error of a visible row", "new analyser", "shadow a function", "shadow by path"}
 REFUSED = [
     "INSERT OVERWRITE $.pay PARTITION (dt = 'd1') VALUES (1, '', '', '', 0, '', NULL)",
-    "DESCRIBE EXTENDED $.pay",
+    "SHOW TBLPROPERTIES $.pay",
     "EXPLAIN COST SELECT * FROM $.pay",
     "SELECT input_file_name() FROM $.pay",
-    "DESCRIBE EXTENDED $.pay ssn",
     "SELECT * FROM $.pay WITH ('pathGlobFilter' = '*')",
     "TRUNCATE TABLE $.pay",
     "ALTER TABLE $.pay RENAME TO $.open",
-    "SHOW TBLPROPERTIES $.pay",
     "DROP TABLE $.pay",
 ]
 OF_FILES = [
@@ -133,9 +131,20 @@ def other_uses_are_refused_and_change_nothing(format):
         if format == "delta":
             wider = frame.selectExpr("*", "1 AS extra")
             denied(lambda: wider.write.format("delta").option("mergeSchema", True).mode("append").saveAsTable(it.pay), "new columns")
-        listed = bob.sql(f"SHOW TABLE EXTENDED IN {it.hr} LIKE 'pay'")
-        equal([row for row in listed if not row[2]], [], "SHOW TABLE EXTENDED")
     equal(alice.sql(f"SELECT * FROM {it.pay} ORDER BY id"), before, "the owner's rows")
+
+
+def tools_see_the_table_without_its_details(format):
+    it = tables[format]
+    assert spark.catalog.tableExists(it.pay)
+    equal(spark.catalog.getTable(it.pay).name, "pay")
+    equal(spark.catalog.listColumns(it.pay)[0].name, "id")
+    equal([table.name for table in spark.catalog.listTables(it.hr) if not table.isTemporary], ["pay"])
+    # The statements with which dbt finds columns and relations.
+    for sql in [f"DESCRIBE EXTENDED {it.pay}", f"SHOW TABLE EXTENDED IN {it.hr} LIKE '*'"]:
+        for run in (bob.sql, over_connect(spark)):
+            shown = str(without_mark(run(sql), sql))
+            assert "Provider" in shown and "Location" not in shown and "Statistics" not in shown, shown
 
 
 def bob_may_describe_and_append(format):
@@ -308,7 +317,7 @@ def statements_are_checked():
     # An unknown outcome would suspend all shortcuts for minutes.
     again = alice.run(f"CREATE POLICY p ON {table} ROW FILTER (true)")
     assert "OR REPLACE" in again["error"]["message"] and again["written"] == "no", again
-    row = [f"spark_catalog.{table}", "p", "ROW FILTER", "", condition, "bob, group night", "eve", "alice"]
+    row = [f"spark_catalog.{table}", "p", "ROW FILTER", "", condition, "bob, group night", "eve", "alice", ""]
     equal([it.sql(f"SHOW POLICIES ON TABLE {table} FOR USER bob") for it in (alice, bob)], [[row], [row]])
     equal(alice.sql(f"SHOW POLICIES ON {table} FOR USER alice"), [])
     denied(lambda: bob.sql(f"DROP POLICY p ON {table}"))
@@ -323,6 +332,8 @@ def statements_are_checked():
     equal(bob.sql(f"SELECT * FROM {table}"), [])
     alice.sql(f"DROP TABLE {other}")
     denied(lambda: bob.sql(f"SELECT * FROM {table}"), "its policy p does not work")
+    assert "TABLE_OR_VIEW_NOT_FOUND" in alice.sql(f"SHOW POLICIES ON {table}")[0][-1]
+    wait_until("the doctor's warning", lambda: f"spark_catalog.{table} refuses" in " ".join(shell("libra admin doctor || true").split()), seconds=60)
     alice.sql(f"DROP POLICY p ON {table}")
     equal(bob.sql(f"SELECT * FROM {table}"), [[2, "y"]])
     assert "Warning" in alice.sql(f"DROP POLICY IF EXISTS p ON {table}")[0][0]
@@ -368,6 +379,7 @@ def cases():
         yield other_uses_are_refused_and_change_nothing, format
         if format == formats[0] or not IS_SHORT:
             yield plans_and_counts_tell_nothing, format
+            yield tools_see_the_table_without_its_details, format
         if not IS_SHORT:
             yield bob_may_describe_and_append, format
     yield hidden_columns_are_refused_only_where_needed

@@ -1,6 +1,8 @@
 //! Bob attacks tables with row filters and masks. This file starts the processes for the scripts of this folder.
 //!
 //! **Invariant (I23):** each query equals that on a twin table, and no hidden value reaches Bob.
+//!
+//! The plug-in's `PolicyGeneratorTest` draws policies, views, DDL and settings without a cluster: see `without_fixes.py`.
 
 use std::path::Path;
 
@@ -19,7 +21,7 @@ use crate::report::Report;
 
 const WITHOUT_BARRIER: Edit = [
     "policies/ApplyPolicies.java",
-    "return new PolicyBarrier(tableOf(relation).orElseThrow(), policies, rows);",
+    "return barrier(tableOf(relation).orElseThrow(), policies, rows, visible);",
     "return rows;",
 ];
 

@@ -110,7 +110,8 @@ def filters_and_masks():
     masks = [mask(11, "ssn", "MASK_SHOW_LAST_4"), mask(12, "n", "MASK"), mask(13, "day", "MASK_DATE_SHOW_YEAR"), mask(14, "note", "MASK_NULL")]
     serve(READ, row_filter(10, "region = 'eu'"), *masks, mask(15, "rate", "CUSTOM", "floor({col})"))
     equal(bob.sql("SELECT * FROM rg.pay WHERE assert_true(id = 1, region) IS NULL"), [[1, "eu", "xx-xx3456", -111111, "2026-01-01", 1.0, None]])
-    denied(lambda: bob.sql("DESCRIBE EXTENDED rg.pay"), "ranger-10")
+    denied(lambda: bob.sql("SHOW TBLPROPERTIES rg.pay"), "ranger-10")
+    assert "Location" not in str(bob.sql("DESCRIBE EXTENDED rg.pay"))
     equal(alice.sql("SELECT max(note) FROM rg.pay"), [["SECRET"]])
 
 

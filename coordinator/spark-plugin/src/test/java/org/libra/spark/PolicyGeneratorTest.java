@@ -341,7 +341,10 @@ class PolicyGeneratorTest {
           rows.entrySet().stream()
               .map(it -> "[" + it.getKey() + "," + it.getValue() + "]")
               .collect(Collectors.joining());
-      assertEquals(expected, outcome, String.join("\n", steps));
+      assertEquals(
+          expected,
+          outcome,
+          () -> String.join("\n", steps) + "\n" + sessions.get("alice").attempt("SHOW POLICIES"));
       count(rows.isEmpty() ? "without rows" : "with rows");
     }
 

@@ -74,11 +74,18 @@ public record Bindings(List<Column> columns, List<Table> tables, Map<String, Str
       return true;
     }
     if (policy.bindings().isEmpty()) {
-      return (isOwnTable || mentions(policy, table.name().get(table.name().size() - 1)))
+      return (isOwnTable || mayName(policy, table))
           && path.stream().allMatch(it -> mentions(policy, it));
     }
     return of(policy).orElseThrow().columns.stream()
         .anyMatch(it -> it.table.equals(nameOf(table)) && overlap(it.path, path));
+  }
+
+  private static boolean mayName(Policy policy, Securable table) {
+    List<String> name = table.name();
+    boolean isBeside =
+        name.size() > 2 && nameOf(table.parent()).equals(nameOf(policy.table().parent()));
+    return name.stream().skip(isBeside ? name.size() - 1 : 1).allMatch(it -> mentions(policy, it));
   }
 
   private static boolean overlap(List<String> one, List<String> other) {

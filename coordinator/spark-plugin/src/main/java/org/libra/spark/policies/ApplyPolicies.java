@@ -160,15 +160,21 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
           policies,
           "while the session overrides " + String.join(", ", keys) + " (RESET removes it)");
     }
-    if (visible.readsHiddenRows()) {
-      VerifyBarriers.requireBarrier(visible.scan(), policies);
-    }
+
     LogicalPlan rows = visible.plan();
     RedactingServerCall.protect(rows);
     if (CallStack.isPrintingPlan()) {
       rows = rows.transformUpWithSubqueries(new PlanRewrite<LogicalPlan>(this::opaque));
     }
-    return new PolicyBarrier(tableOf(relation).orElseThrow(), policies, rows);
+    return barrier(tableOf(relation).orElseThrow(), policies, rows, visible);
+  }
+
+  private static LogicalPlan barrier(
+      Securable table, List<Policy> policies, LogicalPlan rows, VisibleRows visible) {
+    if (visible.readsHiddenRows()) {
+      VerifyBarriers.requireBarrier(visible.scan(), policies);
+    }
+    return new PolicyBarrier(table, policies, rows);
   }
 
   private LogicalPlan opaque(LogicalPlan node) {

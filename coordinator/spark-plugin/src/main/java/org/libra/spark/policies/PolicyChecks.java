@@ -21,6 +21,7 @@ import org.libra.spark.grants.Securable;
 import org.libra.spark.nodes.InlineCurrentUser;
 import org.libra.spark.nodes.NullOnError;
 import org.libra.spark.owners.CatalogLookupResult;
+import org.libra.spark.owners.ObjectNames;
 
 /**
  * Tries policies on their tables. Owners are exempt, so their own queries would show no problem.
@@ -33,7 +34,7 @@ public final class PolicyChecks {
    * and Spark's error if there is no such table.
    */
   public static Policy bind(Policy policy) {
-    LogicalPlan table = tableOf(policy);
+    LogicalPlan table = planOf(policy.table());
     try {
       return policy.withBindings(tryOut(policy, table).bindings());
     } catch (Exception error) {
@@ -52,8 +53,11 @@ public final class PolicyChecks {
    */
   public static Optional<String> problemOf(Policy policy, boolean withDetails) {
     try {
-      if (CatalogLookupResult.lookUp(policy.table(), PolicyExpressions.cleanSession()).exists()) {
-        tryOut(policy, tableOf(policy)).requireSameMeaning();
+      SparkSession session = PolicyExpressions.cleanSession();
+      for (Securable table : new ObjectNames(session).spellings(policy.table())) {
+        if (CatalogLookupResult.lookUp(table, session).exists()) {
+          tryOut(policy.on(table), planOf(table)).requireSameMeaning();
+        }
       }
       return Optional.empty();
     } catch (Exception error) {
@@ -106,14 +110,10 @@ public final class PolicyChecks {
         : error.getClass().getSimpleName();
   }
 
-  private static LogicalPlan tableOf(Policy policy) {
+  private static LogicalPlan planOf(Securable table) {
     return PolicyExpressions.inCleanSession(
         PolicyExpressions.ADMINISTRATOR,
-        () ->
-            PolicyExpressions.cleanSession()
-                .table(policy.table().fullName())
-                .queryExecution()
-                .analyzed());
+        () -> PolicyExpressions.cleanSession().table(table.fullName()).queryExecution().analyzed());
   }
 
   private static PolicyNames tryOut(Policy policy, LogicalPlan table) {

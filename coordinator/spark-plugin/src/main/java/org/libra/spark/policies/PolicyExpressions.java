@@ -161,6 +161,7 @@ final class PolicyExpressions {
   private static TableUses check(LogicalPlan query, List<String> ownTable, SparkSession session) {
     Grants grants = Grants.current();
     RequiredRights needs = new RequiredRights(session, grants);
+    needs.uses().recordAlways();
     needs.add(query, Caller.current());
     require(!needs.runsCode(), "code");
     for (LogicalPlan node : Plans.allNodes(query)) {

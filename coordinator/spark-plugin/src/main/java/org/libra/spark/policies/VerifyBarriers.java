@@ -60,6 +60,7 @@ final class VerifyBarriers {
   static void install(Hooks hooks) {
     hooks.extensions().injectOptimizerRule(session -> new WatchOptimizer());
     hooks.extensions().injectPlannerStrategy(session -> new PlanBarriers());
+    hooks.checkAdaptivePlan((plan, session) -> checkExecuted(plan));
     hooks.checkExecutedPlan((plan, session) -> checkExecuted(plan));
   }
 

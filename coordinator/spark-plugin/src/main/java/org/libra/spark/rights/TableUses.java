@@ -52,7 +52,7 @@ public final class TableUses {
 
   private final SparkSession session;
   private final Grants grants;
-  private final boolean isNeeded;
+  private boolean isNeeded;
   private final List<Use> uses = new ArrayList<>();
 
   /** Describes the part of the plan that is being added. Its {@code need} is null. */
@@ -70,6 +70,11 @@ public final class TableUses {
     this.session = session;
     this.grants = grants;
     isNeeded = grants.ranger != null || grants.hasPolicies();
+  }
+
+  /** Records the uses also while there is no policy yet. Call this before adding a plan. */
+  public void recordAlways() {
+    isNeeded = true;
   }
 
   void inCommand(LogicalPlan command, String name, Runnable addRights) {

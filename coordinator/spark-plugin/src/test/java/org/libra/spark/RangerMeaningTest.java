@@ -1,0 +1,69 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.util.List;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.NeedsLake;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.protocol.PoolsAndRightsUpdate;
+
+/** Ranger's filters and masks keep their meaning too, although they have no bindings. */
+@NeedsLake
+class RangerMeaningTest extends PolicyFixture {
+  private static final String POLICIES =
+      """
+      {"serviceName": "hive", "policyVersion": 1, "serviceDef": %1$s, "policies": [
+        {"id": 1, "name": "all", "service": "hive",
+         "resources": {"database": {"values": ["*"]}, "table": {"values": ["*"]}, "column": {"values": ["*"]}},
+         "policyItems": [{"users": ["alice", "bob"], "accesses": [{"type": "all", "isAllowed": true}]}]},
+        {"id": 2, "name": "view", "service": "hive",
+         "resources": {"database": {"values": ["*"]}, "table": {"values": ["v"]}, "column": {"values": ["*"]}},
+         "policyItems": [{"users": ["eve"], %2$s}]},
+        {"id": 3, "name": "filter", "service": "hive", "policyType": 2,
+         "resources": {"database": {"values": ["*"]}, "table": {"values": ["pay"]}},
+         "rowFilterPolicyItems": [{"users": ["bob"], %2$s, "rowFilterInfo": {"filterExpr": "%3$s"}}]},
+        {"id": 4, "name": "mask", "service": "hive", "policyType": 1,
+         "resources": {"database": {"values": ["*"]}, "table": {"values": ["pay"]}, "column": {"values": ["ssn"]}},
+         "dataMaskPolicyItems": [{"users": ["bob"], %2$s, "dataMaskInfo": {"dataMaskType": "MASK"}}]}]}
+      """;
+
+  @BeforeAll
+  static void start(@TempDir Path warehouse) {
+    LakePoliciesTest.start(warehouse);
+  }
+
+  @Test
+  void viewsAndDdlRevealNothing() throws IOException {
+    session("admin").run("CREATE TABLE ice.hr.pay (id INT, region STRING, ssn STRING)");
+    useRanger();
+    bob.run("CREATE VIEW v AS SELECT id, ssn FROM pay");
+    assertEquals("[1,nn]", eve.run("TABLE v"));
+    alice.run(
+        "DROP TABLE acl", "CREATE TABLE acl USING parquet AS SELECT 'bob' usr, 'eu' region_code");
+    assertDenied(bob.attempt(IDS), "ambiguous");
+    String rename = "ALTER TABLE ice.hr.pay RENAME COLUMN %s TO old";
+    assertDenied(alice.attempt(rename.formatted("region")), "ranger-3");
+    assertDenied(alice.attempt(rename.formatted("ssn")), "ranger-4");
+    alice.run(rename.formatted("id"));
+  }
+
+  private void useRanger() throws IOException {
+    try (InputStream hive =
+        getClass().getResourceAsStream("/service-defs/ranger-servicedef-hive.json")) {
+      String select = "\"accesses\": [{\"type\": \"select\", \"isAllowed\": true}]";
+      String policies =
+          POLICIES.formatted(
+              new String(hive.readAllBytes(), StandardCharsets.UTF_8), select, MAPPED);
+      var copy = new PoolsAndRightsUpdate.RangerCopy("hive", policies, null, null);
+      Grants.update(
+          new PoolsAndRightsUpdate.Rights("ON", List.of(), List.of(), List.of(), copy, List.of()));
+    }
+  }
+}
