@@ -16,7 +16,7 @@ set -eu
 here="$(cd "$(dirname "$0")" && pwd)"
 tags=--exclude-tag=lake lake=
 if [ "${1:-}" = --lake ]; then
-  tags=--include-tag=lake lake=":${LIBRA_TEST_LAKE:?--lake needs the variables that tests/lake.sh prints}"
+  tags=--include-tag=lake lake=":${LIBRA_TEST_LAKE:?--lake needs the variables that tests/lake.sh prints}:$LIBRA_TEST_RANGER"
   shift
 fi
 case "${1:-}" in
