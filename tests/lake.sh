@@ -22,7 +22,7 @@ jars=''
 for artifact in io.delta:delta-{spark_4.1_2.13,storage,kernel-{api,defaults,unitycatalog}}:4.4.1 \
   io.unitycatalog:unitycatalog-{client,hadoop}:0.6.0 org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0 \
   org.apache.hadoop:hadoop-aws:3.4.2 software.amazon.awssdk:bundle:2.35.4 \
-  software.amazon.s3.analyticsaccelerator:analyticsaccelerator-s3:1.3.1; do
+  software.amazon.s3.analyticsaccelerator:analyticsaccelerator-s3:1.3.1 org.xerial:sqlite-jdbc:3.50.3.0; do
   jars+="${jars:+:}$(./jar.sh "$artifact")"
 done
 committers="$(./jar.sh org.apache.spark:spark-hadoop-cloud_2.13:4.1.4)"

@@ -1,5 +1,6 @@
 //! Tables on an object store, and tables of Delta Lake and Iceberg. `tests/lake.sh` provides what they need.
 
+mod catalogs;
 mod dev;
 mod extensions;
 mod formats;

@@ -142,6 +142,18 @@ final class ServerWithRights implements AutoCloseable {
     push();
   }
 
+  /** Stores a grant that no statement would accept, or that an earlier release has stored. */
+  void grant(GrantMessages.Grant grant) {
+    grants.add(grant);
+    push();
+  }
+
+  /** Stores a policy without any check. */
+  void addPolicy(GrantMessages.Policy policy) {
+    policies.add(policy);
+    push();
+  }
+
   /** Runs an action in another mode: {@code OFF} or {@code REPORT}. */
   <T> T inMode(String other, Supplier<T> action) {
     mode = other;

@@ -33,14 +33,14 @@ final class Promises {
   private static final Pattern SECRET_IN_URL =
       Pattern.compile("(?i)(password|pwd|token)=|://[^/@]+:[^/@]+@");
 
-  private static final String WRITERS = "Two writers lose no rows";
-  private static final String OVERWRITE = "A failed OVERWRITE keeps the old rows";
-  private static final String CANCEL = "A cancelled write has written nothing";
-  private static final String SURVIVES = "A write survives its Spark server";
-  private static final String FRESH = "A read sees the last write";
-  private static final String WHOLE = "A read sees all of a write or none";
+  static final String WRITERS = "Two writers lose no rows";
+  static final String OVERWRITE = "A failed OVERWRITE keeps the old rows";
+  static final String CANCEL = "A cancelled write has written nothing";
+  static final String SURVIVES = "A write survives its Spark server";
+  static final String FRESH = "A read sees the last write";
+  static final String WHOLE = "A read sees all of a write or none";
 
-  private static final String RIGHTS = "Rights protect the data";
+  static final String RIGHTS = "Rights protect the data";
 
   final List<PromiseReport> reports = new ArrayList<>();
 
@@ -102,6 +102,10 @@ final class Promises {
                   + UnknownExtensions.ALLOWED_KEY));
     }
     all.addAll(CoreScheduler.of(context).promiseReports());
+    for (PromiseReport report : CatalogPromises.of(context.conf())) {
+      all.remove(new PromiseReport(report.promise(), "holds", "", ""));
+      all.add(report);
+    }
     return all;
   }
 

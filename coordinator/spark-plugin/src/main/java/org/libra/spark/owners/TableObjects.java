@@ -12,10 +12,10 @@ import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
-import org.apache.spark.sql.connector.catalog.V1Table;
 import org.apache.spark.sql.connector.write.RowLevelOperationTable;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.catalogs.NameRules;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.TableFormats;
@@ -48,7 +48,7 @@ public final class TableObjects {
     if (folder != null) {
       return Securable.path(folder);
     }
-    CatalogTable entry = entryOf(table);
+    CatalogTable entry = TableEntries.of(table);
     if (entry != null && entry.identifier().catalog().exists(catalog.name()::equalsIgnoreCase)) {
       return of(catalog, entry);
     }
@@ -76,7 +76,8 @@ public final class TableObjects {
       return IcebergViews.objectOf(entry);
     }
     TableIdentifier name = entry.identifier();
-    String catalog = name.catalog().getOrElse(() -> Catalogs.SESSION_CATALOG);
+    // A catalog without a name has no adapter, and no grants.
+    String catalog = TableEntries.catalogOf(entry, session).orElse("");
     CatalogTable qualified =
         name.database().isDefined()
             ? entry
@@ -84,7 +85,12 @@ public final class TableObjects {
                 entry, "identifier", session.sessionState().catalog().qualifyIdentifier(name));
     return Catalogs.find(catalog, session)
         .map(it -> of(it, qualified))
-        .orElseGet(() -> inMetastore(qualified.identifier(), null));
+        .orElseGet(
+            () ->
+                Securable.catalogObject(
+                    Securable.Kind.TABLE,
+                    List.of(catalog, qualified.database(), name.table()),
+                    null));
   }
 
   private static Securable of(CatalogPlugin catalog, CatalogTable entry) {
@@ -126,21 +132,13 @@ public final class TableObjects {
    * Returns what tells a table from an earlier one of its name; empty if the catalog has nothing.
    */
   static String idOf(Table table) {
-    CatalogTable entry = entryOf(table);
+    CatalogTable entry = TableEntries.of(table);
     return entry == null ? "" : idOf(entry);
   }
 
   /** Unity's connector passes on the time of creation for tables of all formats. */
   private static String idOf(CatalogTable entry) {
     return Long.toString(entry.createTime());
-  }
-
-  private static CatalogTable entryOf(Table table) {
-    TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
-    if (delta != null) {
-      return delta.entry().getOrElse(() -> null);
-    }
-    return table instanceof V1Table files ? files.catalogTable() : null;
   }
 
   /**

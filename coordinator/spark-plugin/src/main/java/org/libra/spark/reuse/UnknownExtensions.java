@@ -19,8 +19,7 @@ public final class UnknownExtensions {
   private static final Set<String> KNOWN =
       Set.of(
           "io.delta.sql.DeltaSparkSessionExtension",
-          "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
-          "org.apache.spark.sql.ml.InternalFunctionRegistration");
+          "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions");
 
   /** The extensions that Spark loads from the class path, without a setting. */
   private static final List<String> PROVIDED =
@@ -32,11 +31,22 @@ public final class UnknownExtensions {
 
   /** Returns their class names. {@code server} is the configuration of the SparkContext. */
   public static Set<String> of(SparkConf server) {
-    Set<String> unknown = new TreeSet<>(PROVIDED);
-    unknown.addAll(classes(server, "spark.sql.extensions"));
+    Set<String> unknown = installed(server);
     unknown.removeAll(KNOWN);
     classes(server, ALLOWED_KEY).forEach(unknown::remove);
     return unknown;
+  }
+
+  /** Returns the class names of all extensions of a server, but for Spark's own. */
+  public static Set<String> installed(SparkConf server) {
+    Set<String> all = new TreeSet<>(PROVIDED);
+    all.addAll(classes(server, "spark.sql.extensions"));
+    all.remove("org.apache.spark.sql.ml.InternalFunctionRegistration");
+    return all;
+  }
+
+  public static boolean isKnown(String extension) {
+    return KNOWN.contains(extension);
   }
 
   private static List<String> classes(SparkConf server, String key) {

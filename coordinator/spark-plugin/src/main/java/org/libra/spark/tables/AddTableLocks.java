@@ -26,6 +26,7 @@ import org.apache.spark.sql.execution.datasources.RefreshResource;
 import org.apache.spark.sql.execution.datasources.V1WriteCommand;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRule;
@@ -200,7 +201,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
    * Spark has such a check too, but it misses subqueries, reads by path, and some uncached tables.
    */
   private void refuseIfRead(TableIdentifier name, LogicalPlan query) {
-    CatalogTable table = LockedCommand.table(name, session);
+    CatalogTable table = TableEntries.load(name, session);
     if (table == null
         || table.tableType() != CatalogTableType.MANAGED()
         || table.storage().locationUri().isEmpty()) {

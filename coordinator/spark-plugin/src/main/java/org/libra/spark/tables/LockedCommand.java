@@ -23,8 +23,6 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.TableIdentifier;
-import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
-import org.apache.spark.sql.catalyst.analysis.NoSuchTableException;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -36,6 +34,7 @@ import org.apache.spark.sql.types.StructType;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.cancel.WriteGate;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
 import org.slf4j.Logger;
@@ -148,7 +147,7 @@ public final class LockedCommand implements ExternalCommandRunner {
    */
   public void checkTablesStillMatchPlan() throws IOException {
     for (CatalogTable planned : assumed) {
-      CatalogTable present = table(planned.identifier(), session);
+      CatalogTable present = TableEntries.load(planned.identifier(), session);
       int columns = planned.dataSchema().size();
       if (present == null || !layout(present, columns).equals(layout(planned, columns))) {
         throw new IOException(
@@ -327,7 +326,7 @@ public final class LockedCommand implements ExternalCommandRunner {
   private Set<Path> folders() {
     Set<Path> folders = new HashSet<>();
     for (TableIdentifier name : changedTables) {
-      CatalogTable table = table(name, session);
+      CatalogTable table = TableEntries.load(name, session);
       if (table != null) {
         table.storage().locationUri().foreach(folder -> folders.add(new Path(folder)));
       } else if (name.database().forall(catalog()::databaseExists)) {
@@ -335,16 +334,6 @@ public final class LockedCommand implements ExternalCommandRunner {
       }
     }
     return folders;
-  }
-
-  /** Returns the catalog's record of a table; null if there is none. */
-  static CatalogTable table(TableIdentifier name, SparkSession session) {
-    SessionCatalog catalog = session.sessionState().catalog();
-    try {
-      return catalog.tableExists(name) ? catalog.getTableMetadata(name) : null;
-    } catch (NoSuchNamespaceException | NoSuchTableException droppedMeanwhile) {
-      return null;
-    }
   }
 
   private SessionCatalog catalog() {

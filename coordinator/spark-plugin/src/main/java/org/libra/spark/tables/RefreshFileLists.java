@@ -26,6 +26,7 @@ import org.apache.spark.sql.execution.streaming.runtime.MetadataLogFileIndex;
 import org.apache.spark.sql.types.NullType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
@@ -271,7 +272,7 @@ public final class RefreshFileLists implements PlanRule {
    * just means that the table is empty.
    */
   private static boolean isStillInCatalog(CatalogTable table, SparkSession session) {
-    CatalogTable present = table == null ? null : LockedCommand.table(table.identifier(), session);
+    CatalogTable present = table == null ? null : TableEntries.load(table.identifier(), session);
     return present != null && present.storage().locationUri().equals(table.storage().locationUri());
   }
 

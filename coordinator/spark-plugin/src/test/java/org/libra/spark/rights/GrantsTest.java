@@ -50,6 +50,7 @@ class GrantsTest {
   private static PoolsAndRightsUpdate.Rights rights(String text) throws IOException {
     ObjectNode rights = (ObjectNode) json(text);
     rights.putArray("policies");
+    rights.putArray("owners");
     return Json.read(rights.toString(), PoolsAndRightsUpdate.Rights.class);
   }
 
@@ -201,7 +202,7 @@ class GrantsTest {
     assertEquals("spark_catalog.sales.orders", ORDERS.toString());
     assertEquals("SCHEMA spark_catalog.sales", ORDERS.parent().toString());
     assertEquals("CATALOG spark_catalog", ORDERS.parent().parent().toString());
-    assertEquals("a.`b.c`.`d``e`", table("", "A", "b.c", "d`e").toString());
+    assertEquals("a.`b.c`.`d``e`", table("", "a", "b.c", "d`e").toString());
     assertEquals("file:/data", Securable.path("/data/").toString());
     assertEquals("jdbc:derby:x", Securable.path("jdbc:derby:x").toString());
   }

@@ -1,0 +1,55 @@
+package org.libra.spark;
+
+import io.unitycatalog.spark.UCSingleCatalog;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
+import org.junit.jupiter.api.Test;
+import org.libra.spark.catalogs.CatalogAdapter;
+
+/** Runs the conformance suite on the catalogs that need only Spark's jars. */
+class BuiltInCatalogsTest extends CatalogConformance {
+  /** A subclass may behave differently, so it gets no adapter unless the operator names one. */
+  public static class UnknownCatalog extends UCSingleCatalog {}
+
+  @Override
+  List<Subject> subjects(Path folder) {
+    return List.of(
+        new Subject("spark_catalog", CatalogAdapter.HIVE, "USING parquet", "builtin"),
+        new Subject(
+            "derby",
+            CatalogAdapter.JDBC,
+            "",
+            JDBCTableCatalog.class.getName(),
+            "url=jdbc:derby:memory:conformance;create=true"),
+        new Subject(
+            "declared",
+            CatalogAdapter.UNITY,
+            "USING parquet",
+            UnknownCatalog.class.getName(),
+            "folder=" + folder.resolve("declared")),
+        new Subject(
+            "unknown",
+            CatalogAdapter.NONE,
+            "USING parquet",
+            UnknownCatalog.class.getName(),
+            "folder=" + folder.resolve("unknown")));
+  }
+
+  @Override
+  Map<String, String> serverSettings() {
+    return Map.of(CatalogAdapter.adapterKey("declared"), "unity");
+  }
+
+  @Test
+  void tableThatNamesNoCatalogIsNotTakenForOneOfTheMetastore() {
+    String table = "$c.hr." + UCSingleCatalog.WITHOUT_CATALOG;
+    use(all().get(0));
+    run("bob", "CREATE TABLE " + table + " (id INT) $using");
+    use(all().get(3));
+    run("admin", "CREATE TABLE " + table + " (id INT) $using");
+    fails("bob", "SELECT * FROM " + table, "GRANT SELECT ON CATALOG unknown");
+    run("analyst", "SELECT * FROM " + table);
+  }
+}

@@ -1,0 +1,61 @@
+package org.libra.spark;
+
+import io.unitycatalog.spark.UCSingleCatalog;
+import java.util.List;
+import java.util.Map;
+import java.nio.file.Path;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.common.NeedsLake;
+
+/** Runs the conformance suite on the catalogs of Delta Lake and Iceberg that need no server. */
+@NeedsLake
+class LakeCatalogsTest extends CatalogConformance {
+  static final String ICEBERG = "org.apache.iceberg.spark.SparkCatalog";
+  static final String ICEBERG_EXTENSION =
+      "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";
+
+  @Override
+  List<Subject> subjects(Path folder) {
+    return List.of(
+        new Subject(
+            "spark_catalog",
+            CatalogAdapter.DELTA,
+            "USING delta",
+            "org.apache.spark.sql.delta.catalog.DeltaCatalog"),
+        new Subject(
+            "unity",
+            CatalogAdapter.UNITY,
+            "USING delta",
+            UCSingleCatalog.class.getName(),
+            "folder=" + folder.resolve("unity")),
+        onSqlite("Lake", ICEBERG, folder),
+        new Subject(
+            "hadoop",
+            CatalogAdapter.ICEBERG_HADOOP,
+            "",
+            ICEBERG,
+            "type=hadoop",
+            "warehouse=" + folder.resolve("hadoop")));
+  }
+
+  static Subject onSqlite(String name, String className, Path folder) {
+    return new Subject(
+        name,
+        CatalogAdapter.ICEBERG,
+        "USING iceberg",
+        className,
+        "type=jdbc",
+        "jdbc.schema-version=V1",
+        "uri=jdbc:sqlite:" + folder.resolve("catalog.db"),
+        "warehouse=" + folder.resolve("iceberg"));
+  }
+
+  @Override
+  Map<String, String> serverSettings() {
+    return Map.of(
+        "spark.sql.extensions",
+        "io.delta.sql.DeltaSparkSessionExtension," + ICEBERG_EXTENSION,
+        "spark.databricks.delta.snapshotPartitions",
+        "1");
+  }
+}

@@ -1,0 +1,36 @@
+//! A server without a metastore, whose catalogs tell case apart or store no owners. The rules themselves are in the
+//! plug-in's `CatalogConformance`. This test has the parts that need a coordinator.
+
+use std::path::Path;
+
+use anyhow::Result;
+use libra_tests::harness::{Libra, SparkServer};
+
+use crate::rights::run_with_rights;
+
+#[tokio::test]
+async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let folder = dir.path().display();
+    let settings = format!(
+        "extensions=org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions
+         defaultCatalog=ice
+         catalog.ice=org.apache.iceberg.spark.SparkCatalog
+         catalog.ice.type=jdbc
+         catalog.ice.jdbc.schema-version=V1
+         catalog.ice.uri=jdbc:sqlite:{folder}/catalog.db
+         catalog.ice.warehouse={folder}/tables
+         catalog.db=org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog
+         catalog.db.url=jdbc:derby:memory:db;create=true"
+    );
+    let mut spark = SparkServer::builder().with_plugin();
+    for jar in std::env::var("LIBRA_TEST_LAKE")?.split(':') {
+        spark = spark.class_path(Path::new(jar));
+    }
+    for (key, value) in settings.lines().filter_map(|it| it.trim().split_once('=')) {
+        spark = spark.conf(&format!("spark.sql.{key}"), value);
+    }
+    let spark = spark.start().await?;
+    run_with_rights(Libra::on(&spark.address()), "real/lake/catalogs.py", &[]).await?;
+    Ok(())
+}
