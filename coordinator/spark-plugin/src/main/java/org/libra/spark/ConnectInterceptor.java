@@ -17,6 +17,7 @@ import org.libra.spark.cancel.CancellableWrite;
 import org.libra.spark.cancel.VisibleChanges;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
+import org.libra.spark.early.RequestCheck;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.ConnectToken;
 import org.libra.spark.grants.Grants;
@@ -26,7 +27,6 @@ import org.libra.spark.pipelines.PipelineRuns;
 import org.libra.spark.policies.RedactingServerCall;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.reuse.ResultReuse;
-import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.session.ClearOwnCache;
 import org.libra.spark.session.SessionStates;
 import org.libra.spark.settings.HideCatalogSettings;
@@ -158,7 +158,7 @@ final class ConnectInterceptor implements ServerInterceptor {
           stream = RunningStreams.ofRequest(message).orElse(null);
           caller = stream == null ? caller : stream.context().caller();
         }
-        if (RightsCheck.failCallIfDenied(call, message, caller)) {
+        if (RequestCheck.failCallIfDenied(call, message, caller)) {
           isRefused = true;
           return;
         }

@@ -13,6 +13,8 @@ import org.libra.spark.common.Hooks;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.compat.SparkThreads;
 import org.libra.spark.compat.SparkVersion;
+import org.libra.spark.early.CheckVariables;
+import org.libra.spark.early.EarlyCheck;
 import org.libra.spark.formats.DeltaCommits;
 import org.libra.spark.formats.IcebergCommits;
 import org.libra.spark.metadata.JdbcMetadata;
@@ -24,7 +26,6 @@ import org.libra.spark.owners.RecordSchemaOwner;
 import org.libra.spark.owners.RecordUserInTableFormats;
 import org.libra.spark.policies.ApplyPolicies;
 import org.libra.spark.reuse.ResultReuse;
-import org.libra.spark.rights.CheckFileQueryRights;
 import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.CheckReaderOptions;
 import org.libra.spark.rights.CheckTableFormatRights;
@@ -107,6 +108,10 @@ final class LibraExtensions {
     hooks.wrapParser(JdbcMetadata::wrapParser);
     hooks.wrapParser((parser, session) -> MetricViews.wrapParser(parser));
     extensions.injectResolutionRule(session -> new MetricViews((SparkSession) session).forSpark());
+    hooks.wrapParser(CheckVariables::wrapParser);
+    // Before all rules that look a table up.
+    hooks.beforeAnalysis(EarlyCheck::new);
+    extensions.injectResolutionRule(session -> new EarlyCheck((SparkSession) session).forSpark());
     IcebergViews.install(extensions);
     hooks.checkAnalysis(RightsCheck::checkAnalyzedPlan);
     // After the check of rights, so that nobody can lock or probe a checkpoint without a right on
@@ -118,7 +123,6 @@ final class LibraExtensions {
         OperationTracker::recordStream);
     hooks.beforeAnalysis(CheckProcedureRights::new);
     hooks.beforeAnalysis(CheckTableFormatRights::new);
-    hooks.beforeAnalysis(session -> new CheckFileQueryRights());
     hooks.beforeAnalysis(CheckReaderOptions::new);
     hooks.afterAnalysis(session -> new RecordSchemaOwner());
     hooks.afterAnalysis(FilterTableLists::new);

@@ -46,10 +46,17 @@ public final class Errors {
   private static final class Unchecked extends RuntimeException implements SparkThrowable {
     private static final long serialVersionUID = 1;
     private final String condition;
+    private final String sqlState;
 
     Unchecked(SparkException error) {
       super(error.getMessage());
       condition = error.getCondition();
+      sqlState = error.getSqlState();
+    }
+
+    @Override
+    public String getSqlState() {
+      return sqlState;
     }
 
     @Override

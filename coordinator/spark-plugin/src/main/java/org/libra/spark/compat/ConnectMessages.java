@@ -12,6 +12,7 @@ public final class ConnectMessages {
    */
   public static final Set<String> USER_CODE_MESSAGES =
       Set.of(
+          "spark.connect.ExecuteExternalCommand",
           "spark.connect.JavaUDF",
           "spark.connect.PythonDataSource",
           "spark.connect.PythonUDF",

@@ -49,25 +49,33 @@ public record Locations(List<Path> bases, boolean takesRelative) {
   public List<Securable> resolve(String url) {
     boolean hasScheme = SCHEME.matcher(url).lookingAt();
     if (hasScheme && !isFile(url)) {
-      return List.of(Securable.path(url));
+      // The URL of an embedded database has a path.
+      return url.contains("/..")
+          ? refused(url, "it leads to a parent folder")
+          : List.of(Securable.path(url));
     }
     if (UNCONFINED_GLOB.matcher(url).find()) {
       return refused(url, "its pattern can match files in other folders");
     }
-    if (hasScheme) {
-      return List.of(Securable.path(url));
-    }
-    if (url.isEmpty() || !(url.startsWith("/") || takesRelative)) {
+    if (!hasScheme && (url.isEmpty() || !(url.startsWith("/") || takesRelative))) {
       return refused(url, "it is relative");
     }
-    return bases.stream().map(base -> Securable.path(new Path(base, url).toString())).toList();
+    return complete(url);
+  }
+
+  /** Returns the objects for a path that is no pattern. */
+  public List<Securable> complete(String path) {
+    return SCHEME.matcher(path).lookingAt()
+        ? List.of(Securable.path(path))
+        : bases.stream().map(base -> Securable.path(new Path(base, path).toString())).toList();
   }
 
   private static List<Securable> refused(String url, String reason) {
     return List.of(Securable.adminAction("use the path '" + url + "', because " + reason));
   }
 
-  private static boolean isFile(String url) {
+  /** Returns whether this is an absolute path, with or without a scheme. */
+  public static boolean isFile(String url) {
     return url.startsWith("/")
         || (SCHEME.matcher(url).lookingAt() && url.startsWith("/", url.indexOf(':') + 1));
   }

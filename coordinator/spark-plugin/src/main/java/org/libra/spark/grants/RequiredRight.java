@@ -1,5 +1,6 @@
 package org.libra.spark.grants;
 
+import java.util.List;
 import org.libra.spark.protocol.GrantMessages;
 
 /** A right that a plan needs. */
@@ -14,6 +15,21 @@ public record RequiredRight(Caller caller, Right right, Securable object) {
    */
   public static RequiredRight ofAdministrator(Caller caller, String action) {
     return new RequiredRight(caller, Right.OWN, Securable.adminAction(action));
+  }
+
+  /**
+   * Returns what the caller lacks for an action that reaches as far as user code: nothing with
+   * CODE.
+   *
+   * @param action completes the sentence "bob may not …"
+   * @param risk begins the sentence "…, so this needs the privilege CODE."
+   */
+  public static List<RequiredRight> missingWithoutCode(Caller caller, String action, String risk) {
+    Securable refusal =
+        Securable.forbiddenAction(action, risk + ", so this needs the privilege CODE.");
+    return Grants.current().allows(toRunCode(caller))
+        ? List.of()
+        : List.of(new RequiredRight(caller, Right.OWN, refusal));
   }
 
   /** Returns the same right, as if its object had this owner. */

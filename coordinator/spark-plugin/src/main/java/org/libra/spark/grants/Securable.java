@@ -68,11 +68,6 @@ public record Securable(Kind kind, List<String> name, String owner) {
     return new Securable(Kind.PATH, List.of(Locations.canonical(url)), "");
   }
 
-  /** Returns the object for a data source that has no path, such as Kafka. */
-  public static Securable dataSource(Object source) {
-    return new Securable(Kind.PATH, List.of("source:" + source.getClass().getSimpleName()), "");
-  }
-
   /**
    * Returns the object for something that only administrators may do.
    *

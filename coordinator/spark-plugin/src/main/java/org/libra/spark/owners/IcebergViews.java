@@ -35,6 +35,7 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.ViewScope;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.MetricViewNodes;
 import org.libra.spark.compat.PrivateMembers;
@@ -156,7 +157,10 @@ public record IcebergViews(SparkSession session) implements PlanRule {
         MetricViewNodes.resolve(
             unresolved,
             session.sessionState().analyzer(),
-            (child, resolver) -> resolver.apply(child)));
+            (child, resolver) -> {
+              ViewScope.enter(unresolved.desc());
+              return resolver.apply(child);
+            }));
   }
 
   private static CatalogTable describe(

@@ -63,7 +63,9 @@ final class PipelineRights {
       needs.addCreation(parts(view.identifier()), caller);
     }
     for (Sink sink : CollectionConverters.asJava(graph.sinks())) {
-      needs.addOptions(CollectionConverters.asJava(sink.options()), caller);
+      needs
+          .paths()
+          .addWrite(sink.format(), List.of(), CollectionConverters.asJava(sink.options()), caller);
     }
     for (Flow flow : CollectionConverters.asJava(graph.flows())) {
       add(flow);

@@ -31,6 +31,8 @@ import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.ObjectNames;
+import org.libra.spark.sources.Source;
+import org.libra.spark.sources.SourceAdapter;
 import scala.Option;
 import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
@@ -259,9 +261,11 @@ final class CatalogRules {
     String catalog = table.identifier().catalog().getOrElse(() -> Catalogs.SESSION_CATALOG);
     if (table.storage().properties().exists(it -> it._1().equalsIgnoreCase("url"))) {
       allowOnly(JDBC_OPTIONS, keys, "a JDBC table", catalog, caller);
-    } else if (!PathRights.hasKnownLocation(source)) {
+    } else if (!Source.named(source, session).hasKnownLocation()) {
       allowOnly(
-          source.equals("kafka") ? KAFKA_OPTIONS : List.of(),
+          Source.named(source, session).adapter() == SourceAdapter.KAFKA
+              ? KAFKA_OPTIONS
+              : List.of(),
           keys,
           "a table of the source " + source,
           catalog,

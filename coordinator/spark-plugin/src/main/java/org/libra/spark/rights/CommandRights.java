@@ -10,7 +10,7 @@ import org.libra.spark.grants.Right;
  * administrators may run a command that is not listed here. A test compares the lists with the
  * commands in those projects' jars.
  */
-final class CommandRights {
+public final class CommandRights {
   /**
    * Commands that need no right, because they only affect the session or show public information.
    * Queries inside them are still checked.
@@ -302,7 +302,7 @@ final class CommandRights {
   }
 
   /** Returns the right that the command needs; null if the command needs none or is unknown. */
-  static Right of(String command) {
+  public static Right of(String command) {
     for (Map<Right, Set<String>> commands : List.of(BY_RIGHT, OF_DELTA, OF_ICEBERG)) {
       for (Map.Entry<Right, Set<String>> entry : commands.entrySet()) {
         if (entry.getValue().contains(command)) {

@@ -1,8 +1,13 @@
 package org.libra.spark.rights;
 
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Locale;
-import java.util.Set;
+import java.util.Objects;
 import java.util.regex.Pattern;
+import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.catalyst.TableIdentifier;
@@ -10,17 +15,31 @@ import org.apache.spark.sql.catalyst.catalog.CatalogStorageFormat;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.catalog.CatalogTableType;
 import org.apache.spark.sql.catalyst.catalog.CatalogUtils;
+import org.apache.spark.sql.catalyst.catalog.HiveTableRelation;
+import org.apache.spark.sql.catalyst.plans.logical.Command;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
 import org.apache.spark.sql.execution.command.AlterTableSetLocationCommand;
+import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
+import org.apache.spark.sql.execution.datasources.LogicalRelation;
+import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Errors;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Locations;
+import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
+import org.libra.spark.settings.Environment;
 import org.libra.spark.settings.SettingRules;
+import org.libra.spark.sources.Globs;
+import org.libra.spark.sources.Source;
+import org.libra.spark.sources.SourceAdapter;
 import scala.Function1;
 import scala.Option;
 import scala.Tuple2;
@@ -30,16 +49,11 @@ import scala.jdk.javaapi.CollectionConverters;
 import scala.jdk.javaapi.OptionConverters;
 
 /** Finds the rights that the paths, options and properties of a plan need. */
-final class PathRights {
+public final class PathRights {
 
   /** Matches the data source options that specify a data location. */
   private static final Pattern SOURCE_OPTIONS =
       Pattern.compile("paths?|url", Pattern.CASE_INSENSITIVE);
-
-  /** Matches the options that name another file or folder than that of the data. */
-  private static final Pattern FILE_OPTIONS =
-      Pattern.compile(
-          "avro\\.?Schema\\.?Url|rowValidationXSDPath|sourceArchiveDir", Pattern.CASE_INSENSITIVE);
 
   /** Matches the classes of Hive's formats that read only the files in their table's folder. */
   private static final Pattern HIVE_FORMATS =
@@ -50,27 +64,6 @@ final class PathRights {
   /** Matches the table and schema properties that specify a file location. */
   private static final Pattern PLACES =
       Pattern.compile("(metadata_)?location|write\\..+\\.path", Pattern.CASE_INSENSITIVE);
-
-  /**
-   * The data sources that keep their data at a known location: the table's folder, or a path or URL
-   * in the options. That location can be checked against PATH grants.
-   */
-  private static final Set<String> SOURCES_WITH_PLACE =
-      Set.of(
-          "avro",
-          "binaryfile",
-          "csv",
-          "delta",
-          "hive",
-          "hudi",
-          "iceberg",
-          "jdbc",
-          "json",
-          "orc",
-          "paimon",
-          "parquet",
-          "text",
-          "xml");
 
   private final SparkSession session;
   private final RequiredRights rights;
@@ -124,9 +117,164 @@ final class PathRights {
     }
   }
 
-  /** Returns whether the data source of this name keeps its data at a path or URL. */
-  static boolean hasKnownLocation(String source) {
-    return SOURCES_WITH_PLACE.contains(source.toLowerCase(Locale.ROOT));
+  /** Adds the privileges for a reader of a source that is in no catalog. Touches no data. */
+  public void addRead(
+      String format, List<String> paths, java.util.Map<String, String> options, Caller caller) {
+    addSource(format, paths, options, true, caller);
+  }
+
+  /** Like {@link #addRead}, for a writer. Its path is no pattern. */
+  public void addWrite(
+      String format, List<String> paths, java.util.Map<String, String> options, Caller caller) {
+    addSource(format, paths, options, false, caller);
+  }
+
+  private void addSource(
+      String format,
+      List<String> paths,
+      java.util.Map<String, String> options,
+      boolean isRead,
+      Caller caller) {
+    Source source = Source.named(format, session);
+    SourceAdapter adapter = source.adapter();
+    if (adapter == SourceAdapter.NOT_INSTALLED) {
+      rights.needCodeTo(
+          "use the data source '" + format + "', which is in no jar of the server",
+          "Unless the name is wrong, it is a source in Python or in an uploaded jar",
+          caller);
+    } else if (adapter.needsGrantOnName()) {
+      rights.need(Right.PATH, source.securable(), caller);
+    }
+    List<String> data = new ArrayList<>();
+    paths.forEach(path -> data.addAll(adapter.locations("path", path)));
+    withOptionsOfSession(source, options)
+        .forEach(
+            (key, value) -> {
+              data.addAll(adapter.locations(key.toLowerCase(Locale.ROOT), value));
+              if (adapter.configuresHadoop()) {
+                addOption(key, value, caller);
+              } else {
+                addReferences(key, value, caller);
+              }
+            });
+    for (String location : data) {
+      if (adapter == SourceAdapter.JDBC) {
+        addPath(location, caller);
+      } else {
+        addFile(location, isRead && adapter == SourceAdapter.FILES, caller);
+      }
+    }
+    addBasePath(options, data, caller);
+  }
+
+  /**
+   * Spark asks whether {@code basePath} exists. Above one of the data's paths, that tells nothing.
+   */
+  public void addBasePath(java.util.Map<?, ?> options, List<String> data, Caller caller) {
+    options.forEach(
+        (key, value) -> {
+          if (key.toString().equalsIgnoreCase("basePath")
+              && value instanceof String base
+              && data.stream().noneMatch(path -> contains(base, path))) {
+            addFile(base, caller);
+          }
+        });
+  }
+
+  private java.util.Map<String, String> withOptionsOfSession(
+      Source source, java.util.Map<String, String> options) {
+    java.util.Map<String, String> all = new LinkedHashMap<>(options);
+    all.values().removeIf(Objects::isNull);
+    String prefix = "spark.datasource." + source.name() + ".";
+    CollectionConverters.asJava(session.sessionState().conf().getAllConfs())
+        .forEach(
+            (key, value) -> {
+              if (key.startsWith(prefix)) {
+                all.putIfAbsent(key.substring(prefix.length()), value);
+              }
+            });
+    return all;
+  }
+
+  private static boolean contains(String folder, String path) {
+    return (Securable.path(path).fullName() + "/")
+        .startsWith(Securable.path(folder).fullName() + "/");
+  }
+
+  /** Requires PATH on a file or folder, which may be relative to Hadoop's working directory. */
+  public void addFile(String path, Caller caller) {
+    addFile(path, false, caller);
+  }
+
+  private void addFile(String text, boolean isPattern, Caller caller) {
+    addVariables(text, caller);
+    try {
+      Path path = new Path(text);
+      boolean isRelative = !path.isAbsolute() && path.toUri().getAuthority() == null;
+      if (isRelative) {
+        path =
+            new Path(
+                FileSystem.get(session.sparkContext().hadoopConfiguration()).getWorkingDirectory(),
+                path);
+      }
+      for (Path root : isPattern ? Globs.roots(path) : List.of(path)) {
+        for (Securable object : sessionLocations().complete(root.toString())) {
+          if (isRelative
+              && !Grants.current().allows(new RequiredRight(caller, Right.PATH, object))) {
+            // The full path would tell the server's working directory.
+            rights.refuse("use the path '" + text + "', because it is relative", caller);
+          } else {
+            rights.need(Right.PATH, object, caller);
+          }
+        }
+      }
+    } catch (IOException | IllegalArgumentException invalid) {
+      rights.refuse(
+          "use the path '"
+              + text
+              + "', because it is not valid or can match files in other folders",
+          caller);
+    }
+  }
+
+  private void addVariables(String path, Caller caller) {
+    if (Environment.hasReference(path)) {
+      needEnvironment("the path '" + path + "'", caller);
+    }
+  }
+
+  /** Checks the columns that a node reads from files, or that it may write to files. */
+  void addColumnsOfFiles(LogicalPlan node, Caller caller) {
+    if (!Grants.current().requiresRightsCheck(caller)) {
+      return;
+    }
+    if (node instanceof LogicalRelation
+        || node instanceof HiveTableRelation
+        || node instanceof DataSourceV2Relation) {
+      addColumns(node.schema(), caller);
+    } else if (node instanceof WriteToStream stream) {
+      addColumns(stream.inputQuery().schema(), caller);
+    } else if (node instanceof CreateTempViewUsing view && view.userSpecifiedSchema().isDefined()) {
+      addColumns(view.userSpecifiedSchema().get(), caller);
+    } else if (node instanceof Command) {
+      for (String field : List.of("query", "source", "sourceTable")) {
+        if (Plans.field(node, field) instanceof LogicalPlan rows && rows.resolved()) {
+          addColumns(rows.schema(), caller);
+        }
+      }
+    }
+  }
+
+  /** Checks the schema of a file, which Spark passes through Hadoop's configuration. */
+  public void addColumns(StructType schema, Caller caller) {
+    if (Environment.isReadBySchema(schema, session)) {
+      needEnvironment("the name or comment of a column", caller);
+    }
+  }
+
+  private void needEnvironment(String where, Caller caller) {
+    Environment.missingToRead(where, caller)
+        .forEach(it -> rights.need(it.right(), it.object(), caller));
   }
 
   /** Checks the options of a new table. A catalog can also store them as its properties. */
@@ -145,7 +293,11 @@ final class PathRights {
           .ifPresent(it -> addPath(CatalogUtils.URIToString(it), caller));
     }
     if (!storage.properties().equals(known.properties())) {
-      addSourceOptions(storage.properties(), caller);
+      addSourceOptions(
+          storage.properties(),
+          OptionConverters.toJava(storage.locationUri()).map(CatalogUtils::URIToString).stream()
+              .toList(),
+          caller);
     }
     if (!storage.inputFormat().equals(known.inputFormat())
         && storage.inputFormat().exists(format -> !HIVE_FORMATS.matcher(format).matches())) {
@@ -158,8 +310,9 @@ final class PathRights {
    * that could be checked instead.
    */
   void addProvider(String name, Caller caller) {
-    if (!hasKnownLocation(name)) {
-      addPath("source:" + name.toLowerCase(Locale.ROOT), caller);
+    Source source = Source.named(name, session);
+    if (!source.hasKnownLocation()) {
+      rights.need(Right.PATH, source.securable(), caller);
     }
   }
 
@@ -169,7 +322,9 @@ final class PathRights {
         .forEach(path -> rights.need(Right.PATH, Securable.path(path.toString()), caller));
   }
 
-  void addPath(String url, Caller caller) {
+  /** Requires PATH on a location in DDL or in an option, or on the URL of a database. */
+  public void addPath(String url, Caller caller) {
+    addVariables(url, caller);
     for (Securable object : (locations == null ? sessionLocations() : locations).resolve(url)) {
       // The owner of a managed table needs no grant for the table's own folder.
       if (tableFolder == null
@@ -185,6 +340,11 @@ final class PathRights {
   }
 
   void addSourceOptions(Map<?, ?> options, Caller caller) {
+    addSourceOptions(options, List.of(), caller);
+  }
+
+  private void addSourceOptions(Map<?, ?> options, List<String> location, Caller caller) {
+    addBasePath(CollectionConverters.asJava(options), location, caller);
     addLocations(options, SOURCE_OPTIONS, caller);
     addNewOptions(options, Option.empty(), caller);
   }
@@ -208,11 +368,33 @@ final class PathRights {
     }
   }
 
-  void addOption(String key, String value, Caller caller) {
-    SettingRules.Verdict verdict = SettingRules.ofOption(key);
-    if (FILE_OPTIONS.matcher(key).matches()) {
+  /** Adds the privileges for the files and variables that the value of an option refers to. */
+  public void addReferences(String key, String value, Caller caller) {
+    if (SourceAdapter.namesFile(key)) {
       addPath(value, caller);
-    } else if (key.startsWith(CatalogTable.VIEW_PREFIX())) {
+      // Some sources take the value for a URL, and decode it or cut it off.
+      addPath(
+          value
+              .replaceAll("(?i)%2e", ".")
+              .replaceAll("(?i)%2f", "/")
+              .replaceFirst("(?s)[?#].*", ""),
+          caller);
+    } else if (SourceAdapter.needsCode(key, value)) {
+      rights.needCodeTo(
+          "use this value of the option " + key, "It can read any file of the server", caller);
+    } else if (Environment.isReadByOption(key, value)) {
+      needEnvironment("the option " + key, caller);
+    }
+  }
+
+  /** Checks an option that Spark may copy into Hadoop's configuration. */
+  public void addOption(String key, String value, Caller caller) {
+    addReferences(key, value, caller);
+    if (SourceAdapter.namesFile(key)) {
+      return;
+    }
+    SettingRules.Verdict verdict = SettingRules.ofOption(key);
+    if (key.startsWith(CatalogTable.VIEW_PREFIX())) {
       rights.refuse("set the property " + key + ", which is part of a view's definition", caller);
     } else if (verdict.access() == SettingRules.Access.LOCKED && !key.startsWith("spark.")) {
       rights.refuse("use the option " + key + ", which " + verdict.reason(), caller);

@@ -57,7 +57,6 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
-import org.apache.spark.sql.sources.DataSourceRegister;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
@@ -79,6 +78,7 @@ import org.libra.spark.owners.RecordSchemaOwner;
 import org.libra.spark.owners.TableObjects;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
+import org.libra.spark.sources.Source;
 import org.libra.spark.streams.StreamedFiles;
 import org.libra.spark.views.GlobalTempViews;
 import org.libra.spark.views.MetricViews;
@@ -195,6 +195,38 @@ public final class RequiredRights {
   /** Returns the required rights that the user lacks. */
   public List<RequiredRight> missing() {
     addSessionSettings(Caller.current());
+    List<RequiredRight> missing = missingPrivileges();
+    return missing.isEmpty() ? uses.forbiddenByPolicies() : missing;
+  }
+
+  /**
+   * Returns what a user lacks before Spark may resolve a table: nothing if the user has one of
+   * these privileges, or if the table does not exist. Otherwise it is the first of them.
+   */
+  public List<RequiredRight> missingToResolve(List<String> name, List<Right> anyOf, Caller user) {
+    CatalogPlugin catalog = Catalogs.get(name.get(0), session);
+    Identifier table = Catalogs.identifier(name);
+    RequiredRight byName =
+        new RequiredRight(user, anyOf.get(0), TableObjects.of(catalog, table, null));
+    // Ask the catalog only if no grant gives the privilege.
+    if (!(catalog instanceof TableCatalog) || (grants.ranger == null && grants.allows(byName))) {
+      return List.of();
+    }
+    List<RequiredRight> first = null;
+    for (Right right : new LinkedHashSet<>(anyOf)) {
+      RequiredRights one = new RequiredRights(session, grants);
+      one.named(catalog, table, new Demand(right, false), user);
+      List<RequiredRight> missing = one.missingPrivileges();
+      if (missing.isEmpty()) {
+        return missing;
+      }
+      first = first == null ? missing : first;
+    }
+    return first;
+  }
+
+  /** Like {@link #missing}, but ignores settings and policies, which need the analyzed plan. */
+  public List<RequiredRight> missingPrivileges() {
     List<RequiredRight> missing = new ArrayList<>();
     // A read-only token is checked in each mode. But unless rights are on, it may read all tables,
     // also inside the views of others.
@@ -212,7 +244,7 @@ public final class RequiredRights {
     if (!mayReadAll) {
       missing.addAll(uses.deniedByRanger());
     }
-    return missing.isEmpty() ? uses.forbiddenByPolicies() : missing;
+    return missing;
   }
 
   /** Returns whether Ranger decides. It gives a read-only token no more than Libra does. */
@@ -264,8 +296,23 @@ public final class RequiredRights {
   }
 
   /** Requires an administrator. {@code action} completes the sentence "bob may not …". */
-  void refuse(String action, Caller caller) {
+  public void refuse(String action, Caller caller) {
     need(Right.OWN, Securable.adminAction(action), caller);
+  }
+
+  /** Returns the part that adds the privileges for paths, sources and options. */
+  public PathRights paths() {
+    return paths;
+  }
+
+  /** Returns whether a command has its target in the field of this name. */
+  public static boolean isTarget(String field) {
+    return TARGETS.contains(field);
+  }
+
+  /** Requires CODE, with the message of {@link RequiredRight#missingWithoutCode}. */
+  public void needCodeTo(String action, String risk, Caller caller) {
+    needs.addAll(RequiredRight.missingWithoutCode(caller, action, risk));
   }
 
   void needCode(Caller caller) {
@@ -350,6 +397,7 @@ public final class RequiredRights {
 
   /** Adds the rights that the caller needs to run the plan. */
   public void add(LogicalPlan plan, Caller caller) {
+    paths.addColumnsOfFiles(plan, caller);
     if (plan instanceof View view) {
       addView(view, caller);
       return;
@@ -539,7 +587,8 @@ public final class RequiredRights {
             table(it.catalogTable().get(), Right.MODIFY, caller);
           }
         } else {
-          paths.addSourceOptions(it.options(), caller);
+          paths.addRead(
+              it.className(), List.of(), CollectionConverters.asJava(it.options()), caller);
         }
         StreamedFiles.archiveFolder(it).ifPresent(folder -> paths.addPath(folder, caller));
       }
@@ -590,13 +639,15 @@ public final class RequiredRights {
       TableIdentifier table = new TableIdentifier(show.tableName().table(), show.databaseName());
       identifier(table, demand, caller);
     } else if (command instanceof CreateTempViewUsing view) {
-      paths.addSourceOptions(view.options(), caller);
+      paths.addRead(
+          view.provider(), List.of(), CollectionConverters.asJava(view.options()), caller);
     } else if (command instanceof SaveIntoDataSourceCommand save) {
       Object source = save.dataSource();
-      paths.addProvider(
-          source instanceof DataSourceRegister it ? it.shortName() : source.getClass().getName(),
+      paths.addWrite(
+          source.getClass().getName(),
+          List.of(),
+          CollectionConverters.asJava(save.options()),
           caller);
-      paths.addSourceOptions(save.options(), caller);
       if (TableFormats.isDeltaObject(source) && save.options().contains("path")) {
         recordTableIn(Securable.path(save.options().apply("path")).fullName(), Right.MODIFY);
       }
@@ -688,7 +739,7 @@ public final class RequiredRights {
             String.join(".", session.sessionState().catalogManager().currentNamespace());
         String schema = table.database().getOrElse(() -> current);
         named(List.of(Catalogs.SESSION_CATALOG, schema, table.table()), demand, caller);
-        if (PathRights.hasKnownLocation(schema)) {
+        if (Source.named(schema, session).hasKnownLocation()) {
           // A name such as parquet.`x` may also mean the relative path x.
           paths.addPath(table.table(), caller);
         }
@@ -1056,7 +1107,7 @@ public final class RequiredRights {
       needCode(caller);
     } else if (!SparkClasses.SOURCES_WITHOUT_STORED_DATA.contains(
         source.getClass().getSimpleName())) {
-      need(Right.PATH, Securable.dataSource(source), caller);
+      need(Right.PATH, Source.thatMade(source).securable(), caller);
     }
   }
 

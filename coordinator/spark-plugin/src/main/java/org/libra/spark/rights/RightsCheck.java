@@ -1,6 +1,5 @@
 package org.libra.spark.rights;
 
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
@@ -10,11 +9,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.Function;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
-import org.apache.spark.connect.proto.AddArtifactsRequest;
-import org.apache.spark.connect.proto.AnalyzePlanRequest;
 import org.apache.spark.connect.proto.ConfigRequest;
-import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.KeyValue;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
@@ -29,10 +24,10 @@ import org.libra.spark.compat.CallStack;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
-import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.PresentOwners;
 import org.libra.spark.owners.RecordSchemaOwner;
+import org.libra.spark.settings.Environment;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
 import org.libra.spark.tables.RefreshStaleCacheEntries;
@@ -201,17 +196,25 @@ public record RightsCheck(SparkSession session) implements PlanRule {
    */
   static void refuseOwnPlan(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!missing.isEmpty()
-        && !CallStack.isInDeltaOrIceberg()
+        && !isInternalPlan()
         // Check a TIMESTAMP AS OF subquery even inside a view or command. Spark replaces the
         // subquery with its result, so the check of the whole statement does not see it.
-        && (!(isInsideView() || isPartOfCommand()) || CallStack.isInTimeTravelSubquery())
-        && !RefreshStaleCacheEntries.isRebuilding()) {
+        && (!isInsideView() || CallStack.isInTimeTravelSubquery())) {
       refuse(missing, grants, caller);
     }
   }
 
+  /**
+   * Returns whether a command, a table format or the cache has made the current plan for itself.
+   */
+  public static boolean isInternalPlan() {
+    return CallStack.isInDeltaOrIceberg()
+        || (isPartOfCommand() && !CallStack.isInTimeTravelSubquery())
+        || RefreshStaleCacheEntries.isRebuilding();
+  }
+
   /** Refuses the statement if rights are enforced. Otherwise it only records the missing rights. */
-  static void refuse(List<RequiredRight> missing, Grants grants, Caller caller) {
+  public static void refuse(List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!grants.isEnforcedFor(caller)) {
       report(missing);
       return;
@@ -241,27 +244,18 @@ public record RightsCheck(SparkSession session) implements PlanRule {
       String key, String value, Caller caller, SparkSession session) {
     SettingRules.Verdict verdict = SessionSettings.judgeChange(key, value, session);
     if (verdict.access() != SettingRules.Access.LOCKED || caller.isAdmin()) {
-      return List.of();
+      return Environment.isReadBySetting(key, value, session)
+          ? Environment.missingToRead("the setting " + key, caller)
+          : List.of();
     }
     return List.of(
         RequiredRight.ofAdministrator(
             caller, (value == null ? "unset " : "set ") + key + ", which " + verdict.reason()));
   }
 
-  /**
-   * Checks the rights for actions that Spark's analyzer never sees, such as uploading a jar. If a
-   * right is missing and enforcement is on, this fails the gRPC call and returns true.
-   */
-  public static boolean failCallIfDenied(ServerCall<?, ?> call, Object request, Caller caller) {
-    Grants grants = Grants.current();
-    if (!grants.requiresRightsCheck(caller) || (caller.isAdmin() && !caller.hasReadOnlyToken())) {
-      return false;
-    }
-    List<RequiredRight> missing = new ArrayList<>(needs(request, caller));
-    missing.removeIf(grants::allows);
-    if (missing.isEmpty()) {
-      return false;
-    }
+  /** Like {@link #refuse}, but fails a gRPC call. Returns whether it has done so. */
+  public static boolean refuseCall(
+      ServerCall<?, ?> call, List<RequiredRight> missing, Grants grants, Caller caller) {
     if (!grants.isEnforcedFor(caller)) {
       report(missing);
       return false;
@@ -272,15 +266,8 @@ public record RightsCheck(SparkSession session) implements PlanRule {
     return true;
   }
 
-  /** Returns the rights that a request needs for actions that Spark's analyzer never sees. */
-  static List<RequiredRight> needs(Object request, Caller caller) {
-    if (request instanceof AddArtifactsRequest upload) {
-      Stream<String> names =
-          upload.getBatch().getArtifactsList().stream().map(artifact -> artifact.getName());
-      return Stream.concat(Stream.of(upload.getBeginChunk().getName()), names)
-          .flatMap(name -> needOfUpload(Path.of(name).normalize(), caller).stream())
-          .toList();
-    }
+  /** Returns the privileges that a request needs for the settings that it names. */
+  public static List<RequiredRight> needs(Object request, Caller caller) {
     // A request without a user is a coordinator's, which has checked the settings of a new session.
     if (request instanceof ConfigRequest config && !caller.name().isEmpty()) {
       SparkSession server = SparkSession.getDefaultSession().get();
@@ -293,32 +280,7 @@ public record RightsCheck(SparkSession session) implements PlanRule {
       }
       return needs;
     }
-    if (request instanceof ExecutePlanRequest execution
-        && !ConnectPlanInspector.isPlainSql(execution.getPlan())) {
-      return ConnectPlanInspector.needs(execution.getPlan(), caller);
-    }
-    return request instanceof AnalyzePlanRequest analysis
-        ? ConnectPlanInspector.needs(analysis, caller)
-        : List.of();
-  }
-
-  /**
-   * Returns the right that an upload needs.
-   *
-   * @param name the artifact's path. Its first folder, such as {@code jars}, gives the artifact's
-   *     type
-   */
-  private static Optional<RequiredRight> needOfUpload(Path name, Caller caller) {
-    if (name.startsWith("jars") || name.startsWith("classes")) {
-      return Optional.of(RequiredRight.toRunCode(caller));
-    }
-    if (name.startsWith("forward_to_fs") && name.getNameCount() > 1) {
-      // Spark copies an upload named forward_to_fs/a/b to /a/b, so the caller needs the PATH right
-      // on the destination.
-      Path target = Path.of("/").resolve(name.subpath(1, name.getNameCount()));
-      return Optional.of(new RequiredRight(caller, Right.PATH, Securable.path(target.toString())));
-    }
-    return Optional.empty();
+    return List.of();
   }
 
   /** Refuses a caller who does not own the object, also while rights are off. */

@@ -33,9 +33,9 @@ import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.libra.spark.common.SqlTokens;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.compat.SparkClasses;
+import org.libra.spark.early.ConnectPlanInspector;
 import org.libra.spark.protocol.Json;
 import org.libra.spark.protocol.SessionObjectFormats.RecordedCall;
-import org.libra.spark.rights.ConnectPlanInspector;
 import scala.Option;
 
 /**

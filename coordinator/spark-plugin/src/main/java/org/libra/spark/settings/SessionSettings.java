@@ -137,7 +137,7 @@ public final class SessionSettings {
         || (ConfigEntry.findEntry(key) != null && !SQLConf$.MODULE$.containsConfigKey(key));
   }
 
-  private static boolean isConfigured(String key, String value, SparkSession session) {
+  static boolean isConfigured(String key, String value, SparkSession session) {
     if (DEFAULTS.contains(List.of(key, value))) {
       return true;
     }

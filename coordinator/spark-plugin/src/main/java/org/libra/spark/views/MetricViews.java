@@ -35,6 +35,7 @@ import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.ViewScope;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.compat.ForwardingProxy;
@@ -118,7 +119,10 @@ public record MetricViews(SparkSession session) implements PlanRule {
                 View.class,
                 Map.of("desc", record, "isTempView", false, "child", parsed.children().head())),
             session.sessionState().analyzer(),
-            (source, resolver) -> aggregate(source, columns, resolver));
+            (source, resolver) -> {
+              ViewScope.enter(record);
+              return aggregate(source, columns, resolver);
+            });
     // If a measure needs a step after the aggregation, leave the view to Spark. It then has no View
     // node, and the check of rights refuses it.
     LogicalPlan resolved =

@@ -16,6 +16,7 @@ import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.Relation;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.early.RequestCheck;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -115,7 +116,7 @@ class GrantsTest {
   private static boolean mayUpload(String name, Caller caller) {
     AddArtifactsRequest.Builder upload = AddArtifactsRequest.newBuilder();
     upload.getBatchBuilder().addArtifactsBuilder().setName(name);
-    return RightsCheck.needs(upload.build(), caller).stream().allMatch(Grants.current()::allows);
+    return RequestCheck.needs(upload.build(), caller).stream().allMatch(Grants.current()::allows);
   }
 
   @Test
@@ -174,7 +175,7 @@ class GrantsTest {
   }
 
   private static List<Right> rights(ExecutePlanRequest.Builder request) {
-    return RightsCheck.needs(request.build(), Caller.ANONYMOUS).stream()
+    return RequestCheck.needs(request.build(), Caller.ANONYMOUS).stream()
         .map(RequiredRight::right)
         .toList();
   }

@@ -18,6 +18,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.common.LocalSpark;
+import org.libra.spark.early.RequestCheck;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallerInfo;
@@ -92,7 +93,7 @@ class RightsClockTest {
     for (int i = 0; i < WARM_UP; i++) {
       RightsCheck.checkAnalyzedPlan(plan, session);
       check.apply(plan);
-      RightsCheck.failCallIfDenied(null, request, Caller.current());
+      RequestCheck.failCallIfDenied(null, request, Caller.current());
     }
   }
 
@@ -101,7 +102,7 @@ class RightsClockTest {
     double[] millis = new double[STATEMENTS];
     for (int i = 0; i < STATEMENTS; i++) {
       nanos = 0;
-      timed(() -> RightsCheck.failCallIfDenied(null, request, Caller.current()));
+      timed(() -> RequestCheck.failCallIfDenied(null, request, Caller.current()));
       session.sql(QUERY).queryExecution().executedPlan();
       millis[i] = nanos / 1e6;
     }

@@ -1,4 +1,4 @@
-package org.libra.spark.rights;
+package org.libra.spark.early;
 
 import com.github.luben.zstd.ZstdInputStream;
 import java.io.IOException;
@@ -8,8 +8,10 @@ import java.util.Deque;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Supplier;
 import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.DropGlobalTempView;
+import org.apache.spark.connect.proto.ExecutorResourceRequest;
 import org.apache.spark.connect.proto.Plan;
 import org.apache.spark.connect.proto.SQL;
 import org.apache.spark.sql.classic.SparkSession;
@@ -18,8 +20,8 @@ import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Locations;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
+import org.libra.spark.settings.Environment;
 import org.libra.spark.views.GlobalTempViews;
-import org.sparkproject.connect.protobuf.Any;
 import org.sparkproject.connect.protobuf.ByteString;
 import org.sparkproject.connect.protobuf.CodedInputStream;
 import org.sparkproject.connect.protobuf.Descriptors.FieldDescriptor;
@@ -35,16 +37,6 @@ public final class ConnectPlanInspector {
   private static final int MAX_LEVELS = 1_024;
 
   private static final int MAX_BYTES = 512 << 20;
-
-  /** The commands that only define a pipeline, and the one that runs it, which is checked then. */
-  private static final Set<String> KNOWN_PIPELINE_COMMANDS =
-      Set.of(
-          "create_dataflow_graph",
-          "define_flow",
-          "define_output",
-          "define_sql_graph_elements",
-          "drop_dataflow_graph",
-          "start_run");
 
   private ConnectPlanInspector() {}
 
@@ -93,34 +85,44 @@ public final class ConnectPlanInspector {
 
   /**
    * Returns the rights needed for the parts of a request that bypass Spark's analyzer, such as
-   * saving an ML model. {@link RequiredRights} finds the rights for analyzed plans.
+   * saving an ML model. {@link EarlyCheck} checks the other parts.
    */
-  static List<RequiredRight> needs(Message request, Caller caller) {
+  static List<RequiredRight> needs(Message request, Caller caller, Supplier<SparkSession> session) {
     Set<RequiredRight> needs = new LinkedHashSet<>();
     RequiredRight code = RequiredRight.toRunCode(caller);
     Deque<Message> open = new ArrayDeque<>(List.of(request));
     while (!open.isEmpty()) {
       Message message = open.pop();
       String type = message.getDescriptorForType().getFullName();
-      if (ConnectMessages.USER_CODE_MESSAGES.contains(type)) {
-        needs.add(code);
-      } else if (message instanceof Any it && it.getTypeUrl().contains("delta.connect.")) {
-        // Require CODE, because Delta's Spark Connect extension can call Delta directly, without a
-        // plan whose rights could be checked.
+      needs.addAll(ConnectSources.missing(message, caller, session));
+      ConnectKinds.unknownKind(message)
+          .ifPresent(
+              kind ->
+                  needs.add(
+                      // An extension can call its library directly, without a plan that could be
+                      // checked.
+                      kind.equals("extension") && !type.equals(ConnectMessages.PIPELINE_COMMAND)
+                          ? code
+                          : RequiredRight.ofAdministrator(
+                              caller,
+                              "send a %s of the kind %s, which Libra does not know"
+                                  .formatted(message.getDescriptorForType().getName(), kind))));
+      if (ConnectMessages.USER_CODE_MESSAGES.contains(type)
+          || (message instanceof ExecutorResourceRequest it
+              && !it.getDiscoveryScript().isEmpty())) {
         needs.add(code);
       } else if (ConnectMessages.ML_MODEL_FILE_COMMANDS.contains(type)) {
+        String path = (String) message.getField(field(message, "path"));
+        if (Environment.hasReference(path)) {
+          needs.addAll(Environment.missingToRead("the path '" + path + "'", caller));
+        }
+
         Locations.ofServer()
-            .resolve((String) message.getField(field(message, "path")))
+            .resolve(path)
             .forEach(folder -> needs.add(new RequiredRight(caller, Right.PATH, folder)));
       } else if (message instanceof DropGlobalTempView drop) {
         SparkSession server = SparkSession.getDefaultSession().get();
         needs.addAll(GlobalTempViews.toChange(drop.getViewName(), caller, server));
-      } else if (type.equals(ConnectMessages.PIPELINE_COMMAND)) {
-        message.getAllFields().keySet().stream()
-            .map(FieldDescriptor::getName)
-            .filter(name -> !KNOWN_PIPELINE_COMMANDS.contains(name))
-            .map(name -> RequiredRight.ofAdministrator(caller, "run the pipeline command " + name))
-            .forEach(needs::add);
       }
       try {
         addParts(message instanceof Plan plan ? decompress(plan) : message, open);

@@ -1,4 +1,4 @@
-package org.libra.spark.rights;
+package org.libra.spark.early;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
@@ -17,7 +17,7 @@ import org.sparkproject.connect.protobuf.TextFormat;
 class ConnectPlanInspectorTest {
   private static String rightsOf(Plan plan) {
     String rights =
-        ConnectPlanInspector.needs(plan, Caller.ANONYMOUS).stream()
+        ConnectPlanInspector.needs(plan, Caller.ANONYMOUS, () -> null).stream()
             .map(right -> (right.right() + " " + right.object()).strip())
             .collect(Collectors.joining(", "));
     return rights.isEmpty() ? "-" : rights;
@@ -55,7 +55,10 @@ class ConnectPlanInspectorTest {
           command { ml_command { write { path: '/models/a' } } }               | PATH file:/models/a
           command { extension { type_url: 'types/delta.connect.DeltaCommand' } } | CODE
           command { pipeline_command { start_run {} } }                        | -
-          command { pipeline_command { extension {} } }                        | OWN run the pipeline command extension
+          command { pipeline_command { extension {} } }                        | OWN send a PipelineCommand of the kind extension, which Libra does not know
+          root { unknown {} }                                                  | OWN send a Relation of the kind unknown, which Libra does not know
+          root { extension { type_url: 'types/other.Relation' } }              | CODE
+          root { filter { condition { extension {} } } }                       | CODE
           """)
   void aPlanNeedsTheseRightsAlsoIfItIsCompressed(String text, String expected) throws Exception {
     Plan plan = TextFormat.parse(text, Plan.class);

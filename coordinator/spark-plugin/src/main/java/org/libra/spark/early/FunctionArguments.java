@@ -1,0 +1,103 @@
+package org.libra.spark.early;
+
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import org.apache.commons.lang3.StringUtils;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedFunction;
+import org.apache.spark.sql.catalyst.expressions.CreateMap;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.Literal;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.unsafe.types.UTF8String;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Locations;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
+import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.sources.SourceAdapter;
+import scala.collection.immutable.Seq;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** Finds the files that the arguments of Spark's functions name, such as the XSD of an XML text. */
+final class FunctionArguments {
+  /** The position of the options in each function that has an option for a file. */
+  private static final Map<String, Integer> OPTIONS =
+      Map.of("from_xml", 2, "schema_of_xml", 1, "from_avro", 2, "schema_of_avro", 1);
+
+  /** The position of the descriptor in the functions for Protobuf: its bytes, or a local file. */
+  private static final int DESCRIPTOR = 2;
+
+  private final Caller user;
+  private final RequiredRights needs;
+
+  FunctionArguments(Caller user, SparkSession session) {
+    this.user = user;
+    needs = new RequiredRights(session, Grants.current());
+  }
+
+  List<RequiredRight> missing() {
+    return needs.missingPrivileges();
+  }
+
+  void add(UnresolvedFunction function) {
+    String name = builtInName(function);
+    Seq<Expression> arguments = function.arguments();
+    if (OPTIONS.containsKey(name) && arguments.size() > OPTIONS.get(name)) {
+      addOptions(name, arguments.apply(OPTIONS.get(name)));
+    } else if (name.matches("(from|to)_protobuf") && arguments.size() > DESCRIPTOR) {
+      Expression descriptor = arguments.apply(DESCRIPTOR);
+      if (!(descriptor instanceof Literal || isMap(descriptor))) {
+        addComputed(name);
+      } else if (StringUtils.isNotEmpty(text(descriptor))) {
+        Locations.LOCAL.resolve(text(descriptor)).forEach(it -> needs.need(Right.PATH, it, user));
+      }
+    }
+  }
+
+  private void addOptions(String function, Expression options) {
+    if (options instanceof Literal it && it.value() == null) {
+      return;
+    }
+    if (!isMap(options)) {
+      addComputed(function);
+      return;
+    }
+    List<Expression> entries = CollectionConverters.asJava(options.children());
+    for (int i = 0; i + 1 < entries.size(); i += 2) {
+      String key = text(entries.get(i));
+      String value = text(entries.get(i + 1));
+      if (key == null || (SourceAdapter.namesFile(key) && value == null)) {
+        addComputed(function);
+      } else if (SourceAdapter.namesFile(key)) {
+        needs.paths().addOption(key, value, user);
+      }
+    }
+  }
+
+  private void addComputed(String function) {
+    needs.needCodeTo(
+        "compute the options of " + function, "Unlike literals, they could name any file", user);
+  }
+
+  private static boolean isMap(Expression expression) {
+    return expression instanceof CreateMap
+        || (expression instanceof UnresolvedFunction it && builtInName(it).equals("map"));
+  }
+
+  /** Returns the name in lower case; empty if it has a schema, and so is no built-in function. */
+  static String builtInName(UnresolvedFunction function) {
+    Seq<String> name = function.nameParts();
+    boolean mayBeBuiltIn =
+        name.size() == 1 || name.apply(name.size() - 2).matches("(?iu)builtin|session");
+    return mayBeBuiltIn ? name.last().toLowerCase(Locale.ROOT) : "";
+  }
+
+  /** Returns the value of a string literal; null for all other expressions. */
+  static String text(Expression expression) {
+    return expression instanceof Literal it && it.value() instanceof UTF8String text
+        ? text.toString()
+        : null;
+  }
+}

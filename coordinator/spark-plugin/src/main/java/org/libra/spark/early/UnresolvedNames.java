@@ -1,0 +1,174 @@
+package org.libra.spark.early;
+
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.regex.Pattern;
+import org.apache.spark.sql.catalyst.analysis.AnalysisContext;
+import org.apache.spark.sql.catalyst.parser.ParseException;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connector.catalog.CatalogPlugin;
+import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.Plans;
+import org.libra.spark.compat.SqlSearchPath;
+import org.libra.spark.grants.Caller;
+import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.RequiredRight;
+import org.libra.spark.grants.Right;
+import org.libra.spark.owners.ObjectNames;
+import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.sources.Source;
+import org.libra.spark.sources.SourceAdapter;
+import scala.jdk.javaapi.CollectionConverters;
+
+/**
+ * Finds out whether a name means a table, a folder or files, and what a user lacks for it. It asks
+ * only catalogs. Any privilege on a table is enough here: the later check demands the exact one.
+ */
+final class UnresolvedNames {
+  /** The formats that Delta accepts before a folder, as in {@code delta.`/folder`}. */
+  private static final Pattern BEFORE_FOLDER = Pattern.compile("(?iu)delta|iceberg|parquet");
+
+  private final Caller user;
+  private final SparkSession session;
+  private final Grants grants = Grants.current();
+  private final RequiredRights needs;
+  private final Map<List<String>, List<RequiredRight>> missingByTable = new LinkedHashMap<>();
+
+  UnresolvedNames(Caller user, SparkSession session) {
+    this.user = user;
+    this.session = session;
+    needs = new RequiredRights(session, grants);
+  }
+
+  List<RequiredRight> missing() {
+    List<RequiredRight> missing = new ArrayList<>(needs.missingPrivileges());
+    missingByTable.values().forEach(missing::addAll);
+    return missing;
+  }
+
+  /** Returns the parts of a name; empty if it is not valid, which Spark reports itself. */
+  Optional<List<String>> parse(String name) {
+    try {
+      return Optional.of(
+          CollectionConverters.asJava(
+              session.sessionState().sqlParser().parseMultipartIdentifier(name)));
+    } catch (ParseException invalid) {
+      return Optional.empty();
+    }
+  }
+
+  /** Adds a name whose rows a plan reads or writes. */
+  void addTableOrFiles(List<String> name, Map<String, String> options, Right right) {
+    String last = name.get(name.size() - 1);
+    if (isFullName(last, session)) {
+      // ViewScope would take a temporary view of this name for the persistent one.
+      needs.refuse(
+          "use the name `" + last + "`, which looks like a full name (quote each part by itself)",
+          user);
+    } else if (isQueryOnFiles(name)) {
+      needs.paths().addRead(name.get(0), List.of(last), options, user);
+    } else if (!isTemporaryView(name)) {
+      options.forEach((key, value) -> needs.paths().addReferences(key, value, user));
+      needs.paths().addBasePath(options, List.of(), user);
+      addTable(name, right);
+    }
+  }
+
+  /** Adds a name that a command describes or alters. For Delta, that reads the table's log. */
+  void addMetadata(List<String> name, Right right) {
+    // Ranger has access types for commands that only the later check can tell apart.
+    if (!isTemporaryView(name) && !addIfFolder(name) && grants.ranger == null) {
+      addTable(name, right);
+    }
+  }
+
+  /** Adds a name that cannot mean a temporary view. A table that does not exist needs nothing. */
+  void addTable(List<String> name, Right right) {
+    addTable(name, List.of(right, Right.SELECT, Right.MODIFY));
+  }
+
+  /** Adds a table that Spark writes to before any other check. */
+  void addSink(List<String> name) {
+    addTable(name, List.of(Right.MODIFY));
+  }
+
+  private void addTable(List<String> name, List<Right> anyOf) {
+    // With a search path, only the analysis knows the schema.
+    boolean isCertain = name.size() > 2 || !SqlSearchPath.isInUse(session);
+    if (!addIfFolder(name)
+        && isCertain
+        && grants.isEnforcedFor(Caller.current())
+        && (grants.mode == Grants.Mode.ON || !anyOf.contains(Right.SELECT))) {
+      missingByTable.computeIfAbsent(fullName(name), it -> needs.missingToResolve(it, anyOf, user));
+    }
+  }
+
+  /** Adds a name such as {@code delta.`/folder`}. Returns false for all other names. */
+  boolean addIfFolder(List<String> name) {
+    String last = name.get(name.size() - 1);
+    if (!last.contains("/")) {
+      return false;
+    }
+    List<String> full = fullName(name);
+    boolean isFolder = BEFORE_FOLDER.matcher(full.get(full.size() - 2)).matches();
+    if (isFolder) {
+      needs.paths().addRead("delta", List.of(last), Map.of(), user);
+    }
+    return isFolder;
+  }
+
+  /** Returns whether a text has the form {@code catalog.schema.name}. */
+  static boolean isFullName(String text, SparkSession session) {
+    String[] parts = text.split("\\.");
+    return parts.length > 2 && !text.contains("/") && isCatalog(parts[0], session);
+  }
+
+  private static boolean isCatalog(String name, SparkSession session) {
+    return session.sessionState().catalogManager().isCatalogRegistered(name);
+  }
+
+  private boolean isQueryOnFiles(List<String> name) {
+    if (name.size() != 2
+        || name.get(0).equalsIgnoreCase("hive")
+        || Source.named(name.get(0), session).adapter() != SourceAdapter.FILES) {
+      return false;
+    }
+    if (name.get(1).contains("/")) {
+      return true;
+    }
+    // A schema can have the name of a format. Spark then prefers its table to a relative path.
+    List<String> full = fullName(name);
+    CatalogPlugin catalog = Catalogs.get(full.get(0), session);
+    Identifier table = Catalogs.identifier(full);
+    return !(catalog instanceof TableCatalog tables && tables.tableExists(table))
+        && !(catalog instanceof ViewCatalog views && views.viewExists(table));
+  }
+
+  private boolean isTemporaryView(List<String> name) {
+    AnalysisContext context = AnalysisContext.get();
+    String text = String.join(".", name);
+    // A view sees only the temporary views that it saw when it was created.
+    return session.sessionState().catalog().isTempView(Plans.seq(name))
+        && (context.catalogAndNamespace().isEmpty()
+            || context
+                .referredTempViewNames()
+                .exists(it -> it.mkString(".").equalsIgnoreCase(text)));
+  }
+
+  /** Completes a name with the current schema, or with that of the enclosing view. */
+  private List<String> fullName(List<String> name) {
+    List<String> ofView = CollectionConverters.asJava(AnalysisContext.get().catalogAndNamespace());
+    if (ofView.isEmpty() || (name.size() > 1 && isCatalog(name.get(0), session))) {
+      return new ObjectNames(session).fullName(name);
+    }
+    List<String> full = new ArrayList<>(name.size() == 1 ? ofView : ofView.subList(0, 1));
+    full.addAll(name);
+    return full;
+  }
+}

@@ -1,0 +1,291 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.ServiceLoader;
+import org.apache.commons.lang3.reflect.FieldUtils;
+import org.apache.spark.connect.proto.AnalyzePlanRequest;
+import org.apache.spark.connect.proto.Catalog;
+import org.apache.spark.connect.proto.Command;
+import org.apache.spark.connect.proto.MlCommand;
+import org.apache.spark.connect.proto.MlRelation;
+import org.apache.spark.connect.proto.Relation;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.rules.Rule;
+import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.DataSourceManager$;
+import org.apache.spark.sql.sources.DataSourceRegister;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.early.EarlyCheck;
+import org.sparkproject.connect.protobuf.Descriptors.Descriptor;
+import scala.Function1;
+import scala.Option;
+import scala.collection.mutable.Buffer;
+import scala.jdk.javaapi.CollectionConverters;
+
+/** A refused request touches no file, reaches no address, runs no code and tells no secret. */
+class NoEffectsTest {
+  private static final String PROPERTY = "libra.test.word";
+
+  private static final List<Descriptor> MESSAGES_WITH_KINDS =
+      List.of(
+          Relation.getDescriptor(),
+          Catalog.getDescriptor(),
+          MlRelation.getDescriptor(),
+          Command.getDescriptor(),
+          MlCommand.getDescriptor(),
+          AnalyzePlanRequest.getDescriptor());
+
+  private static PrivateFolder test;
+
+  @BeforeAll
+  static void start(@TempDir Path root) throws IOException {
+    System.setProperty(PROPERTY, PrivateFolder.SECRET);
+    test =
+        new PrivateFolder(
+            root,
+            Map.of(
+                "spark.sql.artifact.isolation.enabled", "true",
+                "spark.of.operator", "${system:" + PROPERTY + "}",
+                "spark.hadoop.of.operator", "${" + PROPERTY + "}"));
+    test.run(
+        "ann",
+        "CREATE TABLE hr.pay USING parquet PARTITIONED BY (r) AS SELECT 1 id, 'sesame' r",
+        "CREATE TABLE hr.staff USING parquet AS SELECT 1L id",
+        "CREATE VIEW hr.names AS SELECT * FROM hr.staff");
+  }
+
+  @AfterAll
+  static void stop() throws IOException {
+    System.clearProperty(PROPERTY);
+    test.close();
+  }
+
+  private static List<String> kindsOfThisSpark() {
+    return MESSAGES_WITH_KINDS.stream()
+        .flatMap(message -> message.getRealOneofs().stream())
+        .flatMap(choice -> choice.getFields().stream())
+        .map(kind -> kind.getContainingType().getName() + " " + kind.getName())
+        .toList();
+  }
+
+  private static String kindOf(String request) {
+    return request.replaceFirst("^(?:[?+] )?(\\w+ \\w+).*", "$1");
+  }
+
+  private static List<String> connectRequests() {
+    List<String> kinds = kindsOfThisSpark();
+    return PrivateFolder.requests("requests.txt").stream()
+        .filter(it -> kinds.contains(kindOf(it)))
+        .toList();
+  }
+
+  @Test
+  void eachKindInSparksProtocolHasACase() {
+    List<String> kinds = new ArrayList<>(kindsOfThisSpark());
+    kinds.removeAll(connectRequests().stream().map(NoEffectsTest::kindOf).toList());
+    kinds.removeAll(List.of("Relation catalog", "Relation ml_relation", "Command ml_command"));
+    assertEquals(
+        List.of(), kinds, "review these kinds, and add them to requests.txt and kinds.txt");
+  }
+
+  @Test
+  void noKindOfRequestHasAnEffect() {
+    test.assertNoFaults("bob", connectRequests());
+  }
+
+  @Test
+  void noStatementHasAnEffect() {
+    test.assertNoFaults("bob", PrivateFolder.requests("statements.txt"));
+  }
+
+  @Test
+  void privilegesOnOtherObjectsLeadToNoEffect() {
+    test.assertNoFaults("eve", PrivateFolder.requests("statements.txt"));
+    test.assertNoFaults("eve", PrivateFolder.requests("detours.txt"));
+  }
+
+  @Test
+  void noSourceHasAnEffect() {
+    List<String> requests = new ArrayList<>();
+    for (DataSourceRegister source : ServiceLoader.load(DataSourceRegister.class)) {
+      String mark = source.shortName().matches("console|noop|rate.*") ? "? " : "";
+      for (String name : List.of(source.shortName(), source.getClass().getName())) {
+        String options = " <path=$DIR/hr/staff> <url=$DATABASE> <dbtable=t> <rowTag=a> ";
+        String read = "data_source { format: '" + name + "'" + options + "}";
+        requests.add(mark + "Relation read { " + read + " }");
+        requests.add(mark + "Relation read { is_streaming: true " + read + " }");
+        requests.add(
+            mark + "Command write_operation { $ROWS source: '" + name + "'" + options + "}");
+        requests.add(
+            "Command write_stream_operation_start { $STREAM format: '"
+                + name
+                + "'"
+                + options
+                + (mark.isEmpty() ? "}" : "<checkpointLocation=$DIR/new> }"));
+        requests.add("? SELECT * FROM `" + name + "`.`$DIR/hr/staff`");
+        requests.add(
+            mark
+                + "CREATE TEMP VIEW v USING `"
+                + name
+                + "` OPTIONS (path '$DIR/hr/staff', url '$DATABASE', dbtable 't')");
+      }
+    }
+    test.assertNoFaults("bob", requests);
+  }
+
+  @Test
+  void withoutTheEarlyCheckTheSameRequestsHaveEffects() throws Exception {
+    SparkSession first = SparkSession.getDefaultSession().get();
+    @SuppressWarnings("unchecked")
+    var builders =
+        CollectionConverters.asJava(
+            (Buffer<Function1<SparkSession, Rule<LogicalPlan>>>)
+                FieldUtils.readField(first.extensions(), "hintResolutionRuleBuilders", true));
+    var all = List.copyOf(builders);
+    builders.clear();
+    all.stream()
+        .filter(it -> !it.apply(first).ruleName().equals(EarlyCheck.class.getName()))
+        .forEach(builders::add);
+    try {
+      List<String> faults =
+          test.faults(
+              "bob",
+              connectRequests().stream().filter(it -> it.startsWith("Relation read")).toList());
+      for (String effect : List.of("accessed", "changed", "connected")) {
+        assertTrue(faults.stream().anyMatch(it -> it.contains(": " + effect)), effect + faults);
+      }
+    } finally {
+      builders.clear();
+      builders.addAll(all);
+    }
+  }
+
+  @Test
+  void anUploadedModuleRunsOnlyWithCode() {
+    String module = test.expand("open('$DIR/mark', 'w').close()");
+    String lookUp = "SELECT * FROM hello.world";
+    ConnectServer.Client bob = test.server.client("bob");
+    test.effects.take();
+    for (String kind :
+        List.of(
+            "pyfiles",
+            "files",
+            "archives",
+            "jars",
+            "classes",
+            "new",
+            "cache/../pyfiles",
+            "forward_to_fs$DIR",
+            "forward_to_fs/../cache")) {
+      for (boolean inChunks : List.of(false, true)) {
+        String answer = bob.upload(test.expand(kind) + "/pyspark_hello.py", module, inChunks);
+        assertTrue(answer.contains(ServerWithRights.DENIED), kind + ": " + answer);
+      }
+    }
+    assertFalse(bob.upload("cache/0a1b", module, false).startsWith("ERROR"));
+    assertFalse(
+        test.server
+            .spark
+            .inMode("OFF", () -> bob.upload("pyfiles/pyspark_hello.py", module, false))
+            .startsWith("ERROR"));
+    // Spark looks for Python sources once in the life of a JVM.
+    DataSourceManager$.MODULE$.dataSourceBuilders_$eq(Option.empty());
+    bob.sql(lookUp);
+    assertEquals(List.of(), test.effects.take());
+
+    test.server.spark.grant("CODE", "", "cody");
+    ConnectServer.Client cody = test.server.client("cody");
+    cody.upload("pyfiles/pyspark_hello.py", module, false);
+    DataSourceManager$.MODULE$.dataSourceBuilders_$eq(Option.empty());
+    cody.sql(lookUp);
+    assertTrue(test.effects.take().toString().contains("/mark"));
+  }
+
+  @Test
+  void theEnvironmentNeedsCode() {
+    test.assertNoFaults("eve", PrivateFolder.requests("environment.txt"));
+    test.server.spark.grant("CODE", "", "cody");
+    assertEquals("[sesame]", test.run("cody", "SELECT '${system:" + PROPERTY + "}'"));
+  }
+
+  @Test
+  void aReferenceInAnEarlierSettingIsNotReplaced() {
+    ConnectServer.Client eve = test.server.client("eve");
+    String key = "spark.sql.sources.default";
+    test.server.spark.inMode(
+        "OFF",
+        () ->
+            eve.config("set { pairs { key: '" + key + "' value: '${system:" + PROPERTY + "}' } }"));
+    for (String request :
+        List.of(
+            "CREATE TABLE own.t (a INT)",
+            "Relation read { data_source {} }",
+            "Command write_operation { $ROWS }")) {
+      String answer = test.send(eve, request);
+      assertTrue(
+          answer.contains(ServerWithRights.DENIED) && !answer.contains(PrivateFolder.SECRET),
+          answer);
+    }
+    eve.sql("RESET " + key);
+    assertTrue(eve.sql("SELECT 'free'").contains("free"));
+  }
+
+  @Test
+  void aGrantOnEachAlternativeOfAPatternIsEnough() {
+    test.server.spark.grant("PATH", test.expand("$OPEN/a"), "pat");
+    test.server.spark.grant("PATH", test.expand("$OPEN/b"), "pat");
+    assertEquals("[a][b]", test.run("pat", "SELECT * FROM text.`$OPEN/{a,b}/r*`"));
+    assertEquals("[a][b]", test.run("pat", "SELECT * FROM text.`$OPEN/{a/rows,b}`"));
+    test.assertNoFaults(
+        "pat",
+        List.of(
+            "SELECT * FROM text.`$OPEN/*`",
+            "+ SELECT * FROM text.`$OPEN/a` WITH (basePath = '$OPEN')"));
+  }
+
+  @Test
+  void aViewReadsTablesAndFilesWithItsOwnersPrivileges() {
+    test.server.spark.grant("PATH", test.expand("$OPEN"), "ann");
+    test.run(
+        "ann",
+        "USE hr",
+        "CREATE FUNCTION hr.size() RETURN SELECT count(*) FROM hr.staff",
+        "CREATE FUNCTION hr.everybody() RETURNS TABLE RETURN SELECT * FROM hr.names",
+        "CREATE VIEW shared AS WITH c AS (SELECT * FROM text.`$OPEN/a`) SELECT value, hr.size() a,"
+            + " (SELECT count(*) FROM IDENTIFIER('st' || 'aff')) b FROM names, everybody(), c",
+        "CREATE VIEW constant AS SELECT (SELECT count(*) FROM staff) n");
+    test.server.spark.grant("SELECT", "hr.shared", "vic");
+    test.server.spark.grant("SELECT", "hr.constant", "vic");
+    assertEquals(
+        "[a,1,1,1]",
+        test.run("vic", "CREATE TEMP VIEW v AS SELECT * FROM hr.shared, hr.constant", "TABLE v"));
+  }
+
+  @Test
+  void aSchemaMayHaveTheNameOfAFormat() {
+    test.run("admin", "CREATE SCHEMA json", "CREATE VIEW json.one AS SELECT 1 a");
+    test.server.spark.grant("SELECT", "json.one", "vic");
+    assertEquals("[1]", test.run("vic", "SELECT * FROM json.one"));
+  }
+
+  @Test
+  void aSourceWithoutAnAdapterHasOneName() {
+    String read =
+        "AnalyzePlanRequest schema { plan { root { read { is_streaming: true data_source { format:"
+            + " 'SOCKET' <host=127.0.0.1> <port=1> } } } } }";
+    assertTrue(test.send(test.server.client("sam"), read).contains("ON 'source:socket'"));
+    test.server.spark.grant("PATH", "source:socket", "sam");
+    test.assertAllowed("sam", read);
+  }
+}

@@ -1,0 +1,137 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertAll;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Stream;
+import org.apache.commons.lang3.StringUtils;
+
+/**
+ * A server with a watched folder. The schema {@code hr} of Ann is in it. Bob has no privileges at
+ * all. Eve has PATH on another folder, and the schema {@code own}.
+ */
+final class PrivateFolder implements AutoCloseable {
+  /** The content of the private files, and the name of a private partition. */
+  static final String SECRET = "sesame";
+
+  final Effects effects;
+  final ConnectServer server;
+  private final Path root;
+
+  PrivateFolder(Path root, Map<String, String> settings) throws IOException {
+    this.root = root;
+    effects = new Effects(root.resolve("private"));
+    server = new ConnectServer(root.resolve("warehouse"), settings);
+    Files.writeString(root.resolve("private/keys"), SECRET.repeat(20));
+    for (String name : List.of("a", "b")) {
+      Files.writeString(
+          Files.createDirectories(root.resolve("open/" + name)).resolve("rows"), name);
+    }
+    run("admin", "CREATE SCHEMA hr LOCATION '$DIR/hr'", "CREATE SCHEMA own");
+    server.spark.grant("OWN", "hr", "ann");
+    server.spark.grant("OWN", "own", "eve");
+    server.spark.grant("PATH", expand("$OPEN"), "eve");
+  }
+
+  String run(String user, String... statements) {
+    return server
+        .spark
+        .session(user)
+        .run(Stream.of(statements).map(this::expand).toArray(String[]::new));
+  }
+
+  String expand(String text) {
+    return text.replace("$IN", "input { $READ }")
+        .replace("$READ", "read { data_source { format: 'csv' paths: '$DIR/keys' } }")
+        .replace("$ROWS", "input { range { end: 1 step: 1 } }")
+        .replace(
+            "$STREAM",
+            "input { read { is_streaming: true data_source { format: 'rate' } } } once: true")
+        .replace("$DATABASE", "jdbc:derby:$DIR/database;create=true")
+        .replace("$DIR", root + "/private")
+        .replace("$OPEN", root + "/open")
+        .replace("$BAIT", effects.address())
+        .replaceAll("<([\\w.]+)=([^>]*)>", "options { key: '$1' value: '$2' }");
+  }
+
+  /** Returns the requests in a resource. {@code requests.txt} describes the format. */
+  static List<String> requests(String resource) {
+    try (InputStream file = PrivateFolder.class.getResourceAsStream("/effects/" + resource)) {
+      return new String(file.readAllBytes(), StandardCharsets.UTF_8)
+          .lines()
+          .filter(line -> !line.isEmpty() && !line.startsWith("#"))
+          .toList();
+    } catch (IOException error) {
+      throw new UncheckedIOException(error);
+    }
+  }
+
+  String send(ConnectServer.Client client, String request) {
+    String[] parts = expand(request.replaceFirst("^\\? ", "")).split(" ", 2);
+    String body = parts[1];
+    return switch (parts[0]) {
+      case "Relation" -> client.execute("root {" + body + "}");
+      case "Catalog" -> client.execute("root { catalog {" + body + "} }");
+      case "MlRelation" -> client.execute("root { ml_relation {" + body + "} }");
+      case "Command" -> client.execute("command {" + body + "}");
+      case "MlCommand" -> client.execute("command { ml_command {" + body + "} }");
+      case "AnalyzePlanRequest" -> client.analyze(body);
+      case "Config" -> client.config(body);
+      default -> client.sql(parts[0] + " " + body);
+    };
+  }
+
+  /** Sends requests in one session. Describes each that has an effect, or that is not refused. */
+  List<String> faults(String user, List<String> requests) {
+    ConnectServer.Client client = server.client(user);
+    List<String> faults = new ArrayList<>();
+    effects.take();
+    for (String request : requests) {
+      boolean mustPass = request.startsWith("+ ");
+      String answer = send(client, mustPass ? request.substring(2) : request);
+      List<String> seen = effects.take();
+      boolean isExpected =
+          mustPass
+              ? !answer.startsWith("ERROR")
+              : request.startsWith("? ") || answer.contains(ServerWithRights.DENIED);
+      if (!seen.isEmpty()) {
+        faults.add("EFFECT of " + request + ": " + seen.get(0));
+      } else if (!isExpected || answer.contains(SECRET)) {
+        faults.add("ANSWER to " + request + ": " + StringUtils.abbreviate(answer, 300));
+      }
+    }
+    return faults;
+  }
+
+  void assertNoFaults(String user, List<String> requests) {
+    assertEquals("", String.join("\n", faults(user, requests)));
+  }
+
+  void assertAllowed(String user, String... requests) {
+    ConnectServer.Client client = server.client(user);
+    assertAll(
+        Stream.of(requests)
+            .map(
+                request ->
+                    () -> {
+                      String answer = send(client, request);
+                      assertFalse(answer.startsWith("ERROR"), request + ": " + answer);
+                    }));
+  }
+
+  @Override
+  public void close() throws IOException {
+    server.close();
+    effects.close();
+  }
+}
