@@ -126,6 +126,14 @@ async fn long_real_rights_hold_for_many_revocations_and_each_kind_of_statement()
 }
 
 #[tokio::test]
+async fn long_real_pysparks_own_tests_get_no_refusal() -> Result<()> {
+    let spark = start_spark().await?;
+    let node = Libra::on(&spark.address());
+    run_with_rights(node, "real/rights/pyspark_suite.py", &[]).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn long_real_work_on_other_threads_belongs_to_its_user() -> Result<()> {
     let mut spark = start_spark().await?;
     let node = Libra::on(&spark.address());

@@ -50,7 +50,10 @@ final class ConnectServer implements AutoCloseable {
 
     /** Runs a plan in Protobuf's text format. */
     String execute(String plan) {
-      var request = parse("plan {" + plan + "}", ExecutePlanRequest.class);
+      var request =
+          parse(
+              "request_options { reattach_options { reattachable: true } } plan {" + plan + "}",
+              ExecutePlanRequest.class);
       return answer(
           () -> {
             StringBuilder rows = new StringBuilder();

@@ -7,6 +7,7 @@ import org.apache.spark.JobArtifactSet;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.ResetCommand;
 import org.apache.spark.sql.execution.command.SetCommand;
@@ -51,9 +52,12 @@ public record EarlyCheck(SparkSession session) implements PlanRule {
       needs = new UnresolvedPlan(plan, userOf(views, grants), session);
     }
     List<RequiredRight> missing = needs.missing();
+    if (missing.isEmpty()) {
+      return plan;
+    }
     // The check of a command such as REFRESH TABLE does not cover the text of its view.
-    boolean isUsersText = !views.isEmpty() || needs.lacksFileOfFunction();
-    if (!missing.isEmpty() && (isUsersText || !RightsCheck.isInternalPlan())) {
+    boolean isInView = !views.isEmpty() || plan.exists(it -> it instanceof View && !it.resolved());
+    if (isInView || needs.lacksFileOfFunction() || !RightsCheck.isInternalPlan()) {
       RightsCheck.refuse(missing, grants, caller);
     }
     return plan;
