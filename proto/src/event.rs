@@ -41,6 +41,7 @@ impl Kind {
             Self::UserChanged(_) => EventKind::UserChanged,
             Self::GrantsChanged(_) => EventKind::GrantsChanged,
             Self::PolicyChanged(_) => EventKind::PolicyChanged,
+            Self::OwnerChanged(_) => EventKind::OwnerChanged,
             Self::RangerChanged(_) => EventKind::RangerChanged,
         }
     }

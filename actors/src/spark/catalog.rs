@@ -36,8 +36,42 @@ impl SparkSession {
         sql: &str,
         limit: Duration,
     ) -> Result<Bytes, SparkError> {
+        let command = SqlCommand {
+            input: Some(relation(sql)),
+            ..SqlCommand::default()
+        };
+        let command = Command {
+            command_type: Some(command::CommandType::SqlCommand(command)),
+        };
+        self.first_rows(user, access, &plan::OpType::Command(command), limit)
+            .await
+    }
+
+    /// Like [`Self::catalog`], for the plug-in's `SHOW JDBC METADATA`. That is no command, but needs no Spark job either.
+    /// Returns only the first batch of rows.
+    ///
+    /// # Errors
+    /// As [`Self::catalog`].
+    pub async fn listing(
+        &self,
+        user: &str,
+        access: &StatementAccess,
+        sql: &str,
+        limit: Duration,
+    ) -> Result<Bytes, SparkError> {
+        self.first_rows(user, access, &plan::OpType::Root(relation(sql)), limit)
+            .await
+    }
+
+    async fn first_rows(
+        &self,
+        user: &str,
+        access: &StatementAccess,
+        plan: &plan::OpType,
+        limit: Duration,
+    ) -> Result<Bytes, SparkError> {
         let send = |revision: HeaderMap| {
-            let mut request = self.client().request(self.catalog_request(sql));
+            let mut request = self.client().request(self.catalog_request(plan.clone()));
             if let Ok(value) = MetadataValue::try_from(user)
                 && !user.is_empty()
             {
@@ -54,11 +88,16 @@ impl SparkSession {
             let mut responses = started?.into_inner();
             let mut rows = Bytes::new();
             while let Some(response) = responses.message().await? {
-                if let Some(ResponseType::SqlCommandResult(result)) = response.response_type
-                    && let Some(RelType::LocalRelation(relation)) =
-                        result.relation.and_then(|relation| relation.rel_type)
-                {
-                    rows = relation.data.unwrap_or_default();
+                match response.response_type {
+                    Some(ResponseType::SqlCommandResult(result)) => {
+                        if let Some(RelType::LocalRelation(relation)) =
+                            result.relation.and_then(|relation| relation.rel_type)
+                        {
+                            rows = relation.data.unwrap_or_default();
+                        }
+                    }
+                    Some(ResponseType::ArrowBatch(batch)) if rows.is_empty() => rows = batch.data,
+                    _ => {}
                 }
             }
             Ok::<_, Status>(rows)
@@ -72,30 +111,27 @@ impl SparkSession {
         }
     }
 
-    fn catalog_request(&self, sql: &str) -> ExecutePlanRequest {
-        let sql = Sql {
-            query: sql.to_owned(),
-            ..Sql::default()
-        };
-        let input = Relation {
-            common: None,
-            rel_type: Some(RelType::Sql(sql)),
-        };
-        let command = SqlCommand {
-            input: Some(input),
-            ..SqlCommand::default()
-        };
+    fn catalog_request(&self, plan: plan::OpType) -> ExecutePlanRequest {
         ExecutePlanRequest {
             session_id: self.session_id(),
             client_observed_server_side_session_id: self.server_side_session_id(),
             user_context: self.user_context(),
             plan: Some(Plan {
-                op_type: Some(plan::OpType::Command(Command {
-                    command_type: Some(command::CommandType::SqlCommand(command)),
-                })),
+                op_type: Some(plan),
             }),
             client_type: self.client_type(),
             ..ExecutePlanRequest::default()
         }
+    }
+}
+
+fn relation(sql: &str) -> Relation {
+    let sql = Sql {
+        query: sql.to_owned(),
+        ..Sql::default()
+    };
+    Relation {
+        common: None,
+        rel_type: Some(RelType::Sql(sql)),
     }
 }

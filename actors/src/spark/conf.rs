@@ -53,7 +53,10 @@ impl SparkSession {
 
     /// Like [`Self::config_set`], for the values of `spark.config`. The plug-in then allows them for all users, also for
     /// keys that are locked while rights are on.
-    pub(crate) async fn config_set_defaults(
+    ///
+    /// # Errors
+    /// As [`Self::config_set`].
+    pub async fn config_set_defaults(
         &self,
         conf: &BTreeMap<String, String>,
     ) -> Result<(), SparkError> {

@@ -53,8 +53,8 @@ pub use plugin_calls::{
 pub use plugin_protocol::GrantAnswer;
 pub use poison::Poisoned;
 pub use pushed_state::{
-    GrantMessage, PolicyMessage, PushedPool, PushedRanger, PushedRights, PushedState, PushedUser,
-    RIGHTS_ON, Revision, StateSource,
+    GrantMessage, OwnershipMessage, PolicyMessage, PushedPool, PushedRanger, PushedRights,
+    PushedState, PushedUser, RIGHTS_ON, Revision, StateSource,
 };
 pub use session::{POOL_HEADER, SparkSession, USER_HEADER};
 pub use session_state::{Restored, unknown_changes};

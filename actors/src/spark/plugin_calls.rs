@@ -21,7 +21,7 @@ use tonic::body::Body;
 use super::client::Client;
 use super::error::{SparkError, SparkErrorKind};
 use super::plugin_protocol::{Call, GrantAnswer, OperationKey};
-use super::pushed_state::{GrantMessage, PolicyMessage, PushedState};
+use super::pushed_state::{GrantMessage, OwnershipMessage, PolicyMessage, PushedState};
 
 /// Time limit for a look-up in the log of a table, or for a commit to it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(120);
@@ -92,7 +92,7 @@ pub struct SparkOperation {
     pub missing_rights: Vec<GrantMessage>,
 }
 
-/// A GRANT, a REVOKE or a change of a policy that runs in Spark, and waits until Libra has committed it.
+/// A GRANT, a REVOKE or a change of a policy or owner that runs in Spark, and waits until Libra has committed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantRequest {
     pub id: String,
@@ -101,6 +101,8 @@ pub struct GrantRequest {
     pub grants: Vec<GrantMessage>,
     /// If set, `grants` is empty.
     pub policy: Option<PolicyRequest>,
+    /// If set, `grants` is empty.
+    pub ownership: Option<OwnershipMessage>,
     /// The names that the statement marks as users, with the word `USER`.
     pub users: Vec<String>,
     /// Whether the statement says `ALL` in place of the rights.
@@ -124,6 +126,8 @@ pub struct CatalogObject {
     pub exists: bool,
     /// The owners of the object and of its schema, each as a grant of `OWN`.
     pub owners: Vec<GrantMessage>,
+    /// The canonical name: in lower case where the catalog ignores case.
+    pub name: Vec<String>,
 }
 
 /// The schemas, tables and views of one owner.
@@ -211,6 +215,15 @@ impl Client {
     pub async fn metastore_problem(&self) -> Result<Option<String>, SparkError> {
         let problem = self.call_plugin(Call::MetastoreProblem, CALL_LIMIT).await?;
         Ok(problem.flatten())
+    }
+
+    /// Why Spark cannot use each catalog other than its own; an empty text if it can.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn catalog_problems(&self) -> Result<BTreeMap<String, String>, SparkError> {
+        let problems = self.call_plugin(Call::CatalogProblems, CALL_LIMIT).await?;
+        Ok(problems.unwrap_or_default())
     }
 
     /// The names of all views, by owner. The plug-in reads all catalogs for that. `None` without a plug-in.
@@ -357,11 +370,16 @@ impl Client {
         request.ok_or_else(|| SparkError::unreadable(&self.at_server("the plug-in is missing")))
     }
 
-    /// What Spark's catalog knows about the object of a grant. `None` if Spark has no plug-in that tells it in time.
-    pub async fn catalog_object(&self, grant: &GrantMessage) -> Option<CatalogObject> {
+    /// What Spark's catalog knows about the object of a grant. `None` without a plug-in.
+    ///
+    /// # Errors
+    /// When Spark gives no answer in time.
+    pub async fn catalog_object(
+        &self,
+        grant: &GrantMessage,
+    ) -> Result<Option<CatalogObject>, SparkError> {
         self.call_plugin(Call::CatalogObject(grant), CALL_LIMIT)
             .await
-            .ok()?
     }
 
     /// What a user owns. `None` without a plug-in.
@@ -591,6 +609,7 @@ mod tests {
             Call::SparkVersion,
             Call::CatalogId,
             Call::MetastoreProblem,
+            Call::CatalogProblems,
             Call::Cores,
             Call::Promises,
             Call::PushState(&example_state()),
@@ -636,6 +655,7 @@ mod tests {
                 mode: "ON",
                 grants: from_value(rights["grants"].clone()).unwrap(),
                 policies: from_value(rights["policies"].clone()).unwrap(),
+                owners: from_value(rights["owners"].clone()).unwrap(),
                 ranger: from_value(rights["ranger"].clone()).unwrap(),
                 users: from_value(rights["users"].clone()).unwrap(),
                 groups: ["analysts".to_owned()].into(),

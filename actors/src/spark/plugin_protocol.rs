@@ -36,6 +36,7 @@ pub(super) enum Call<'a> {
     SparkVersion,
     CatalogId,
     MetastoreProblem,
+    CatalogProblems,
     Cores,
     Promises,
     PushState(&'a PushedState),

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use http::{HeaderName, HeaderValue};
 use libra_proto::admin::SchedulingMode;
-use libra_proto::registry::{Grant, ObjectKind, Policy, PolicyKind, Right, StatementAccess};
+use libra_proto::registry::{
+    Grant, ObjectKind, Ownership, Policy, PolicyKind, Right, StatementAccess,
+};
 use serde::{Deserialize, Serialize, Serializer};
 use tonic::metadata::BinaryMetadataValue;
 
@@ -65,6 +67,7 @@ pub struct PushedRights {
     pub mode: &'static str,
     pub grants: Vec<GrantMessage>,
     pub policies: Vec<PolicyMessage>,
+    pub owners: Vec<OwnershipMessage>,
     /// `None` if Ranger is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ranger: Option<PushedRanger>,
@@ -99,6 +102,7 @@ pub struct PolicyMessage {
     pub to: Vec<String>,
     pub except: Vec<String>,
     pub author: String,
+    pub bindings: String,
 }
 
 impl From<Policy> for PolicyMessage {
@@ -112,6 +116,7 @@ impl From<Policy> for PolicyMessage {
             to: policy.to,
             except: policy.except,
             author: policy.author,
+            bindings: policy.bindings,
         }
     }
 }
@@ -120,13 +125,46 @@ impl From<PolicyMessage> for Policy {
     fn from(message: PolicyMessage) -> Self {
         Self {
             kind: PolicyKind::parse(&message.kind).unwrap_or_default().into(),
-            table: message.table,
+            table: message.table.iter().map(|it| it.to_lowercase()).collect(),
             name: message.name,
             columns: message.columns,
             expression: message.expression,
             to: message.to,
             except: message.except,
             author: message.author,
+            bindings: message.bindings,
+        }
+    }
+}
+
+/// An [`Ownership`], as Libra and its plug-in send it to each other.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OwnershipMessage {
+    pub kind: String,
+    pub name: Vec<String>,
+    pub owner: String,
+    pub object_id: String,
+}
+
+impl From<Ownership> for OwnershipMessage {
+    fn from(record: Ownership) -> Self {
+        Self {
+            kind: record.kind().label().to_owned(),
+            name: record.name,
+            owner: record.owner,
+            object_id: record.object_id,
+        }
+    }
+}
+
+impl From<OwnershipMessage> for Ownership {
+    fn from(message: OwnershipMessage) -> Self {
+        Self {
+            kind: ObjectKind::parse(&message.kind).unwrap_or_default().into(),
+            name: message.name,
+            owner: message.owner,
+            object_id: message.object_id,
         }
     }
 }

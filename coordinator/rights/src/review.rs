@@ -391,7 +391,9 @@ mod tests {
         let (rest, to) = text.split_once(" TO ").unwrap();
         let (right, object) = rest.split_once(" ON ").unwrap_or((rest, ""));
         AskedGrant {
-            grant: Grant::parse(right, object, to, Naming::Sql).unwrap(),
+            grant: Grant::parse(right, object, to, Naming::Sql)
+                .unwrap()
+                .with_guessed_name("spark_catalog"),
             names_user: Grant::names_user(to),
             is_part_of_all: false,
         }

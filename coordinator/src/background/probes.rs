@@ -1,4 +1,4 @@
-//! Health of the Spark servers, their metastore and the disk, for `/actuator/health`. New sessions go only to healthy servers.
+//! Health of the Spark servers, their catalogs and the disk, for `/actuator/health`. New sessions go only to healthy servers.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use libra_actors::Dial;
 use libra_actors::panic_exit::spawn_task;
 use libra_actors::spark::{Client, ClientOptions, ServerAddress};
 use libra_config::Config;
+use libra_proto::secrets;
 use libra_service::{ComponentHealth, Defect, HealthProbe, PortState, ServerDirectory};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -60,11 +61,16 @@ impl Probes {
         };
         let ports = probe_ports(servers.clone(), port_probe);
         let ports = spawn_task("port-probe", ports);
-        let metastore = Arc::new(MetastoreProbe::default());
-        let contexts = check_contexts(servers.clone(), dial, Arc::clone(&metastore));
+        let [metastore, catalogs] = ["metastore", "catalogs"].map(CatalogProbe::new);
+        let contexts = check_contexts(
+            servers.clone(),
+            dial,
+            Arc::clone(&metastore),
+            Arc::clone(&catalogs),
+        );
         let contexts = spawn_task("spark-probe", contexts);
         Self {
-            health: vec![Arc::new(spark), Arc::new(disk), metastore],
+            health: vec![Arc::new(spark), Arc::new(disk), metastore, catalogs],
             servers,
             _tasks: [ports, contexts],
         }
@@ -111,16 +117,24 @@ impl HealthProbe for SparkProbe {
     }
 }
 
-/// Shows whether the shared Spark servers can use their remote metastores. Only Spark needs to reach those.
-#[derive(Default)]
-struct MetastoreProbe {
-    /// What each server with such a metastore has reported; an empty text if the metastore works.
+/// Shows whether the shared Spark servers can use their remote metastores, or their other catalogs. Only Spark needs to
+/// reach those.
+struct CatalogProbe {
+    name: &'static str,
+    /// What the servers have reported, by `SERVER` or `SERVER/CATALOG`; an empty text if it works.
     problems: Mutex<BTreeMap<String, String>>,
 }
 
-impl HealthProbe for MetastoreProbe {
+impl CatalogProbe {
+    fn new(name: &'static str) -> Arc<Self> {
+        let problems = Mutex::default();
+        Arc::new(Self { name, problems })
+    }
+}
+
+impl HealthProbe for CatalogProbe {
     fn name(&self) -> &'static str {
-        "metastore"
+        self.name
     }
 
     fn check(&self) -> Option<ComponentHealth> {
@@ -172,7 +186,12 @@ async fn probe_port(servers: &ServerDirectory, name: &str, port_probe: PortProbe
 }
 
 /// Checks whether the SparkContext runs, on all servers that accept connections. Never returns.
-async fn check_contexts(servers: ServerDirectory, dial: Dial, metastore: Arc<MetastoreProbe>) {
+async fn check_contexts(
+    servers: ServerDirectory,
+    dial: Dial,
+    metastore: Arc<CatalogProbe>,
+    catalogs: Arc<CatalogProbe>,
+) {
     let mut contexts: BTreeMap<String, ContextCheck> = BTreeMap::new();
     let mut clock = libra_actors::every(CONTEXT_INTERVAL);
     loop {
@@ -203,6 +222,15 @@ async fn check_contexts(servers: ServerDirectory, dial: Dial, metastore: Arc<Met
             .iter()
             .filter_map(|(name, it)| Some((name.clone(), it.metastore_problem.clone()?)));
         *metastore.problems.lock() = reported.collect();
+        let reported = contexts.iter().flat_map(|(server, it)| {
+            it.catalog_problems.iter().map(move |(catalog, problem)| {
+                (
+                    format!("{server}/{catalog}"),
+                    secrets::redact(problem).into_owned(),
+                )
+            })
+        });
+        *catalogs.problems.lock() = reported.collect();
     }
 }
 
@@ -217,7 +245,16 @@ async fn check_context(servers: &ServerDirectory, name: &str, check: &mut Contex
     }
     if defect.is_some() {
         check.metastore_problem = None;
-    } else if check.usable_id.is_some()
+        check.catalog_problems.clear();
+        return;
+    }
+    if check.usable_id.is_some()
+        && check.catalog_id.is_some()
+        && let Ok(problems) = check.client.catalog_problems().await
+    {
+        check.catalog_problems = problems;
+    }
+    if check.usable_id.is_some()
         && check.catalog_id.as_ref().is_some_and(|it| !it.is_empty())
         && let Ok(problem) = check.client.metastore_problem().await
     {
@@ -237,6 +274,8 @@ struct ContextCheck {
     catalog_id: Option<String>,
     /// Why the metastore is unavailable, as [`Client::metastore_problem`] reports it.
     metastore_problem: Option<String>,
+    /// See [`Client::catalog_problems`].
+    catalog_problems: BTreeMap<String, String>,
 }
 
 impl ContextCheck {
@@ -252,6 +291,7 @@ impl ContextCheck {
             unusable: None,
             catalog_id: None,
             metastore_problem: None,
+            catalog_problems: BTreeMap::new(),
         })
     }
 

@@ -37,8 +37,14 @@ pub(crate) async fn run(
     loop {
         rounds.next_with(&mut servers).await;
         let now = Instant::now();
-        let busy: Vec<String> =
+        let mut busy: Vec<String> =
             registry.view(|registry| registry.busy_servers().map(str::to_owned).collect());
+        // A hand-over changes ownership records, and is no statement.
+        if registry.view(|registry| registry.owners().next().is_some()) {
+            let shared = &service.options().servers;
+            let names = shared.names().into_iter();
+            busy.extend(names.filter(|name| shared.is_up(name) == Some(true)));
+        }
         for name in busy {
             let server = servers.entry(name).or_insert_with_key(|name| {
                 let task = answer_requests(service.clone(), name.clone(), options);
@@ -77,6 +83,13 @@ async fn answer_until_failure(
             continue;
         };
         let answer = service.commit_grant_request(&request).await;
+        // The rest of the statement may need the new owner. Later statements bring the state themselves.
+        if request.ownership.is_some()
+            && let Some(state) = client.state()
+            && let Err(error) = client.push(&state).await
+        {
+            tracing::debug!(%error, "cannot push the new owner to Spark");
+        }
         client.answer_grant(&request.id, &answer).await?;
     }
 }

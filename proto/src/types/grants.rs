@@ -1,8 +1,7 @@
 //! Grants as texts, in the words of the SQL statement `GRANT SELECT ON sales.orders TO bob`.
 
-use std::fmt::Write as _;
-
-use crate::registry::{Grant, ObjectKind, Right};
+use crate::registry::{Grant, ObjectKind, Ownership, Right};
+use crate::sql::quoted;
 
 /// The names that clients use for rights.
 pub const RIGHTS: [(&str, Right); 6] = [
@@ -18,13 +17,15 @@ const WRITES: [&str; 3] = ["INSERT", "UPDATE", "DELETE"];
 /// A grant to this name applies to all users.
 pub const EVERYONE: &str = "everyone";
 /// Spark's own catalog.
-const DEFAULT_CATALOG: &str = "spark_catalog";
+pub const SESSION_CATALOG: &str = "spark_catalog";
+/// Spark's setting for the catalog of names that have none.
+pub const DEFAULT_CATALOG_KEY: &str = "spark.sql.defaultCatalog";
 const GROUP: &str = "group ";
 
 /// How to read the name of a grant's table, schema or catalog if no word such as `SCHEMA` stands before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Naming {
-    /// As in SQL: `sales.orders` is a table in Spark's own catalog. The command line uses this.
+    /// As in SQL: `sales.orders` is a table in the default catalog. The command line uses this.
     Sql,
     /// Each name begins with its catalog: `catalog`, `catalog.schema` or `catalog.schema.table`. REST uses this.
     Full,
@@ -80,7 +81,7 @@ impl ObjectKind {
 }
 
 impl Grant {
-    /// Parses what a user has written.
+    /// Parses what a user has written. The name keeps its case, and may [lack its catalog](Self::lacks_catalog).
     ///
     /// `object` is a path for the right `PATH`, empty for `CODE`, and otherwise a name. `CATALOG`, `SCHEMA` or `TABLE` can
     /// stand before the name. `to` is `bob`, `user:bob`, `group analysts`, `group:analysts` or `everyone`.
@@ -175,23 +176,54 @@ impl Grant {
 
     /// The object as it is written after `ON` in SQL. Empty for `CODE`.
     pub fn object(&self) -> String {
-        let mut text = match self.kind() {
-            ObjectKind::Catalog => "CATALOG ".to_owned(),
-            ObjectKind::Schema => "SCHEMA ".to_owned(),
+        let word = match self.kind() {
+            ObjectKind::Catalog => "CATALOG ",
+            ObjectKind::Schema => "SCHEMA ",
             ObjectKind::Path => return format!("PATH {}", self.name.concat()),
-            ObjectKind::Table | ObjectKind::Code | ObjectKind::Unspecified => String::new(),
+            ObjectKind::Table | ObjectKind::Code | ObjectKind::Unspecified => "",
         };
-        for (position, part) in self.name.iter().enumerate() {
-            let dot = if position == 0 { "" } else { "." };
-            let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
-            let written = if part.chars().all(is_plain) && !part.is_empty() {
-                write!(text, "{dot}{part}")
-            } else {
-                write!(text, "{dot}`{}`", part.replace('`', "``"))
-            };
-            debug_assert!(written.is_ok(), "a String takes every text");
+        format!("{word}{}", dotted(&self.name))
+    }
+
+    /// Whether the object is a catalog, a schema or a table.
+    pub fn is_in_catalog(&self) -> bool {
+        !matches!(self.kind(), ObjectKind::Path | ObjectKind::Code)
+    }
+
+    /// Whether the user has left the catalog out. Then the first part of the name is empty.
+    pub fn lacks_catalog(&self) -> bool {
+        self.name.first().is_some_and(String::is_empty)
+    }
+
+    /// The same grant, in this catalog if the user has named none.
+    #[must_use]
+    pub fn with_default_catalog(&self, catalog: &str) -> Self {
+        let mut grant = self.clone();
+        if let Some(first) = grant.name.first_mut().filter(|it| it.is_empty()) {
+            catalog.clone_into(first);
         }
-        text
+        grant
+    }
+
+    /// The same grant with its likely canonical name, for when Spark cannot be asked. Only Spark's own catalog is known to
+    /// ignore case.
+    #[must_use]
+    pub fn with_guessed_name(&self, default_catalog: &str) -> Self {
+        let grant = self.with_default_catalog(default_catalog);
+        match is_in_session_catalog(&grant.name) {
+            true => grant.folded(),
+            false => grant,
+        }
+    }
+
+    /// The same grant, with the name of its table, schema or catalog in lower case.
+    #[must_use]
+    pub fn folded(&self) -> Self {
+        let mut grant = self.clone();
+        if self.is_in_catalog() {
+            grant.name = self.name.iter().map(|it| it.to_lowercase()).collect();
+        }
+        grant
     }
 
     /// The grant as it is written in SQL, without the leading `GRANT`.
@@ -219,9 +251,14 @@ impl Grant {
 
     /// Whether the grant is on the object of `other`, or on something that contains this object.
     pub fn applies_to_object(&self, other: &Self) -> bool {
-        match (self.kind(), other.kind()) {
+        self.applies_to_name(other.kind(), &other.name)
+    }
+
+    /// Like [`Self::applies_to_object`]. A table and a schema of one name are different objects.
+    pub fn applies_to_name(&self, kind: ObjectKind, name: &[String]) -> bool {
+        match (self.kind(), kind) {
             (ObjectKind::Path, ObjectKind::Path) => {
-                let (folder, path) = (self.name.concat(), other.name.concat());
+                let (folder, path) = (self.name.concat(), name.concat());
                 let rest = path.strip_prefix(&folder);
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
             }
@@ -229,9 +266,53 @@ impl Grant {
             (ObjectKind::Path | ObjectKind::Code, _) | (_, ObjectKind::Path | ObjectKind::Code) => {
                 false
             }
-            _ => other.name.starts_with(&self.name),
+            (own, _) if self.name == name => own == kind,
+            (own, _) => own != ObjectKind::Table && name.starts_with(&self.name),
         }
     }
+}
+
+impl Ownership {
+    /// The privilege that the owner has.
+    pub fn to_grant(&self) -> Grant {
+        Grant {
+            right: Right::Own.into(),
+            kind: self.kind,
+            name: self.name.clone(),
+            to: self.owner.clone(),
+        }
+    }
+}
+
+/// The key under which searches find a table: its SQL name in lower case, without needless backquotes.
+pub fn folded_name(name: &str) -> String {
+    let lower = name.to_lowercase();
+    if !lower.contains('`') {
+        return lower;
+    }
+    parse_name(&lower).map_or(lower, |parts| dotted(&parts))
+}
+
+/// Quotes each part of a dotted name, so that it is safe in SQL. A text that is no such name becomes a single part.
+pub fn quoted_name(name: &str) -> String {
+    let parts = parse_name(name.trim()).unwrap_or_else(|| vec![name.to_owned()]);
+    let parts: Vec<_> = parts.iter().map(|it| quoted(it)).collect();
+    parts.join(".")
+}
+
+/// Joins the parts of a name as the plug-in's `Securable.java` does.
+fn dotted(parts: &[String]) -> String {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
+    let written = |part: &String| match part.chars().all(is_plain) && !part.is_empty() {
+        true => part.clone(),
+        false => quoted(part),
+    };
+    parts.iter().map(written).collect::<Vec<_>>().join(".")
+}
+
+fn is_in_session_catalog(name: &[String]) -> bool {
+    name.first()
+        .is_some_and(|it| it.eq_ignore_ascii_case(SESSION_CATALOG))
 }
 
 impl Naming {
@@ -286,8 +367,7 @@ fn parse_object(text: &str, naming: Naming) -> Option<(ObjectKind, Vec<String>)>
     let mut words = WORDS.into_iter();
     let word = words.find_map(|(word, kind)| Some((kind, after(text, word)?)));
     let mut name = parse_name(word.map_or(text, |(_, rest)| rest))?;
-    let has_catalog =
-        naming == Naming::Full || name.first().is_some_and(|it| it == DEFAULT_CATALOG);
+    let has_catalog = naming == Naming::Full || is_in_session_catalog(&name);
     let kind = match (word, name.len()) {
         (Some((kind, _)), _) => kind,
         (None, 1) if has_catalog => ObjectKind::Catalog,
@@ -296,9 +376,7 @@ fn parse_object(text: &str, naming: Naming) -> Option<(ObjectKind, Vec<String>)>
     };
     match (kind, name.len()) {
         (ObjectKind::Catalog, 2..) | (ObjectKind::Table, 1) => return None,
-        (ObjectKind::Schema, 1) | (ObjectKind::Table, 2) => {
-            name.insert(0, DEFAULT_CATALOG.to_owned())
-        }
+        (ObjectKind::Schema, 1) | (ObjectKind::Table, 2) => name.insert(0, String::new()),
         _ => {}
     }
     Some((kind, name))
@@ -315,7 +393,7 @@ fn parse_name(text: &str) -> Option<Vec<String>> {
             '`' => is_quoted = !is_quoted,
             '.' if !is_quoted => parts.push(String::new()),
             letter if is_quoted || !(letter.is_whitespace() || "/:".contains(letter)) => {
-                parts.last_mut()?.extend(letter.to_lowercase());
+                parts.last_mut()?.push(letter);
             }
             _ => return None,
         }
@@ -330,7 +408,9 @@ mod tests {
     fn grant(text: &str) -> Grant {
         let (right, rest) = text.split_once(" ON ").unwrap_or((text, ""));
         let (object, to) = rest.split_once(" TO ").unwrap();
-        Grant::parse(right, object, to, Naming::Sql).unwrap()
+        Grant::parse(right, object, to, Naming::Sql)
+            .unwrap()
+            .with_guessed_name(SESSION_CATALOG)
     }
 
     #[test]
@@ -365,7 +445,10 @@ mod tests {
             ("CODE", "", "bob", "CODE TO bob"),
         ] {
             assert_eq!(
-                Grant::parse(right, object, to, Naming::Sql).unwrap().text(),
+                Grant::parse(right, object, to, Naming::Sql)
+                    .unwrap()
+                    .with_guessed_name(SESSION_CATALOG)
+                    .text(),
                 expected,
                 "{object}"
             );
@@ -430,6 +513,34 @@ mod tests {
                 (object.into(), to.into())
             );
         }
+    }
+
+    #[test]
+    fn twins_in_case_or_kind_are_different_objects() {
+        let on = |object| grant(&format!("SELECT ON {object} TO bob"));
+        for (granted, needed, covers) in [
+            ("c.hr.Pay", "c.hr.`Pay`", true),
+            ("c.hr.pay", "c.hr.Pay", false),
+            ("SPARK_CATALOG.hr.PAY", "hr.Pay", true),
+            ("c.hr.eu", "c.hr.eu.pay", false),
+            ("c.hr.eu", "SCHEMA c.hr.eu", false),
+            ("SCHEMA c.hr.eu", "c.hr.eu", false),
+            ("SCHEMA c.hr.eu", "c.hr.eu.pay", true),
+            ("SCHEMA c.hr", "SCHEMA c.hr.eu", true),
+        ] {
+            assert_eq!(
+                on(granted).covers(&on(needed), &[]),
+                covers,
+                "{granted}, {needed}"
+            );
+        }
+    }
+
+    #[test]
+    fn names_are_folded_for_searches_and_quoted_for_sql() {
+        assert_eq!(folded_name("c.`Hr`.`A-b`"), "c.hr.`a-b`");
+        assert_eq!(quoted_name(" Hr.`a.b` "), "`Hr`.`a.b`");
+        assert_eq!(quoted_name("t` x"), "`t`` x`");
     }
 
     #[test]

@@ -35,7 +35,10 @@ pub use change::Change;
 pub use demand::{EntryState, PoolDemand, QueueEntry, QueueId, ServerDemand};
 pub use error_class::ErrorClass;
 pub use fair_share::{PoolShare, compare_pools, shares};
-pub use grants::{EVERYONE, GrantError, Naming, RIGHTS};
+pub use grants::{
+    DEFAULT_CATALOG_KEY, EVERYONE, GrantError, Naming, RIGHTS, SESSION_CATALOG, folded_name,
+    quoted_name,
+};
 pub use guarded_write::{CommitLookup, CommitQuery};
 pub use ids::{
     BatchId, Epoch, FileName, InvalidId, JobId, NodeId, PoolName, ServerGroupName, SessionId,
@@ -59,4 +62,4 @@ pub use users::sorted_names;
 
 /// The version of the protocol between coordinators and Libra's plug-in in Spark (`proto/plugin`). Both sides must have
 /// the same one.
-pub const PLUGIN_PROTOCOL: u32 = 6;
+pub const PLUGIN_PROTOCOL: u32 = 7;

@@ -46,6 +46,13 @@ impl Policy {
         }
     }
 
+    /// Whether the table is this object, or inside it. A policy binds its table in every case of the name.
+    pub fn is_within(&self, object: &Grant) -> bool {
+        object
+            .folded()
+            .applies_to_name(ObjectKind::Table, &self.table)
+    }
+
     /// The table's name as in SQL, with its catalog.
     pub fn table_name(&self) -> String {
         self.select_for(EVERYONE).object()

@@ -1,15 +1,20 @@
-//! Reads the policies of tables, and whether Ranger decides.
+//! Reads the policies and recorded owners of tables, and whether Ranger decides.
 
 use std::collections::BTreeSet;
 
 use libra_proto::admin::{PolicyStatus, RangerStatus};
 use libra_proto::registry::{
-    Policy, PolicyRecord, RangerCopy, RangerPolls, RangerSource, Right, RightsMode,
+    Ownership, Policy, PolicyRecord, RangerCopy, RangerPolls, RangerSource, Right, RightsMode,
 };
 
 use super::state::Registry;
 
 impl Registry {
+    /// The owners of the objects whose catalogs store none, sorted by the object's name.
+    pub fn owners(&self) -> impl Iterator<Item = &Ownership> {
+        self.records.owners.values()
+    }
+
     /// All policies, sorted by table and name.
     pub fn policy_records(&self) -> impl Iterator<Item = &PolicyRecord> {
         self.records.policies.values()

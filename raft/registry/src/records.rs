@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use libra_proto::registry::{
     BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, FolderVersions,
-    GrantRecord, LineageProgress, LockOwner, NodeRecord, PastKey as PastKeyRecord, PolicyRecord,
-    PoolRecord, RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord, ServerRecord,
-    SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord, StatementRecord,
-    StatementState, TokenRecord, UsedKerberosTokens, UserRecord,
+    GrantRecord, LineageProgress, LockOwner, NodeRecord, Ownership, PastKey as PastKeyRecord,
+    PolicyRecord, PoolRecord, RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord,
+    ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord,
+    StatementRecord, StatementState, TokenRecord, UsedKerberosTokens, UserRecord,
 };
 use libra_proto::text::hex;
 pub use libra_proto::types::FEATURE_LEVEL;
@@ -57,6 +57,8 @@ pub(super) struct Records {
     pub(super) used_kerberos_tokens: BTreeMap<String, UsedKerberosTokens>,
     /// Granted and missing rights, by their texts.
     pub(super) grants: BTreeMap<String, GrantRecord>,
+    /// By name and kind.
+    pub(super) owners: BTreeMap<(Vec<String>, i32), Ownership>,
     /// By table and name.
     pub(super) policies: BTreeMap<(Vec<String>, String), PolicyRecord>,
     /// It may be of another source than that of the nodes, and then does not count.

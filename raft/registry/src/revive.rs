@@ -99,6 +99,7 @@ pub(super) fn revive(
         },
         pools: backup.pools,
         grants: backup.grants,
+        owners: backup.owners,
         policies: backup.policies,
         // A copy that the new cluster has downloaded is the newer one.
         ranger_polls: match present.ranger_copy {

@@ -51,6 +51,7 @@ impl Registry {
             .chain(tokens)
             .chain(kerberos_tokens.map(Entity::UsedKerberosTokens))
             .chain(grants)
+            .chain(records.owners.into_values().map(Entity::Ownership))
             .chain(records.policies.into_values().map(Entity::Policy))
             .chain(records.ranger_copy.map(Entity::RangerCopy))
             .chain(users)
@@ -255,6 +256,13 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
             let policy = record.policy.clone().unwrap_or_default();
             let what = format!("the policy {}", policy.label());
             let earlier = records.policies.insert((policy.table, policy.name), record);
+            earlier.map_or(Ok(()), |_| Err(RestoreError::Duplicate { what }))
+        }
+        Entity::Ownership(record) => {
+            let what = format!("the owner of {}", record.to_grant().object());
+            let earlier = records
+                .owners
+                .insert((record.name.clone(), record.kind), record);
             earlier.map_or(Ok(()), |_| Err(RestoreError::Duplicate { what }))
         }
         Entity::RangerCopy(copy) => {

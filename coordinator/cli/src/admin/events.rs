@@ -405,6 +405,10 @@ impl EventView {
                 format!("{how}: {}", it.grants.join("; "))
             }
             Kind::PolicyChanged(it) => format!("policy {}: {}", it.action, it.policy),
+            Kind::OwnerChanged(it) if it.owner.is_empty() => {
+                format!("{} has no recorded owner", it.object)
+            }
+            Kind::OwnerChanged(it) => format!("{} belongs to {}", it.object, it.owner),
             Kind::RangerChanged(it) => match it.policy_version {
                 Some(version) => format!(
                     "Ranger's service {} is at policy version {version}",

@@ -1,4 +1,4 @@
-//! Checks of the health components that readiness leaves out: the metastore, the audit log and Kerberos.
+//! Checks of the health components that readiness leaves out: the metastore, other catalogs, the audit log and Kerberos.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,6 +7,7 @@ use libra_proto::admin::{ComponentDiagnosis, DiagnoseResponse};
 use super::{Check, Facts, Findings, Severity, listed};
 
 pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
+    judge_catalogs(facts, findings);
     let mut servers_by_problem: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (node, diagnosis) in facts.diagnosed() {
         let metastore = failed(diagnosis, "metastore").into_iter();
@@ -49,6 +50,30 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
             None,
             format!("the metastore of {} is down, so statements on its tables fail: {problem}", listed(servers)),
             "start the metastore, and check its database and the network from Spark to it. Spark needs no restart",
+        );
+    }
+}
+
+fn judge_catalogs(facts: &Facts, findings: &mut Findings) {
+    let mut servers_by_problem: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
+    let components = facts
+        .diagnosed()
+        .filter_map(|(_, it)| failed(it, "catalogs"));
+    for (key, state) in components.flat_map(|it| &it.details) {
+        if let Some((server, catalog)) = key.rsplit_once('/')
+            && text(state) != "UP"
+        {
+            let servers = servers_by_problem.entry((catalog, text(state)));
+            servers.or_default().insert(server);
+        }
+    }
+    for ((catalog, problem), servers) in servers_by_problem {
+        findings.add(
+            Check::Spark,
+            Severity::Problem,
+            None,
+            format!("{} cannot use the catalog {catalog}: {problem}", listed(servers)),
+            "check the catalog's service, and its address and credentials in Spark's settings. Other catalogs keep working",
         );
     }
 }

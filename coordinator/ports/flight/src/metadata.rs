@@ -1,4 +1,7 @@
 //! Lists of catalogs, schemas and tables. Libra gets them from Spark, with statements in the client's session.
+//!
+//! The plug-in makes each list in one statement. Without it, Spark's own SHOW statements find only the catalogs that the
+//! session has used, and no nested schemas.
 
 use std::sync::Arc;
 
@@ -11,9 +14,9 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use libra_api::SubmitRequest;
 use libra_front::Failure;
 use libra_proto::sql::quoted;
-use libra_service::ServiceError;
-use serde_json::Value;
-use tonic::Status;
+use libra_service::{SHOW_METADATA, ServiceError};
+use serde_json::{Value, json};
+use tonic::{Code, Status};
 
 use super::call::Call;
 use super::messages::{Messages, batch_messages, schema_message};
@@ -54,7 +57,11 @@ impl Call {
         let batch = match command {
             Command::CommandGetCatalogs(catalogs) => {
                 let mut builder = catalogs.into_builder();
-                for name in self.catalogs(None).await? {
+                let names = match self.listing::<1>(json!({"what": "catalogs"})).await? {
+                    Some(rows) => rows.into_flattened(),
+                    None => self.shown_catalogs(None).await?,
+                };
+                for name in names {
                     builder.append(name);
                 }
                 builder.build()
@@ -82,7 +89,68 @@ impl Call {
         Ok(batch_messages(batch.map_err(ServiceError::internal)?))
     }
 
-    async fn catalogs(&self, only: Option<&str>) -> Result<Vec<String>, Failure> {
+    /// The rows of one of the plug-in's lists. `None` if Spark refuses the statement, as it does without the plug-in.
+    async fn listing<const N: usize>(
+        &self,
+        listing: Value,
+    ) -> Result<Option<Vec<[String; N]>>, Failure> {
+        let sql = format!("{SHOW_METADATA}{listing}");
+        let rows = match self.rows(described(sql)).await {
+            Err(Failure::Status(status))
+                if !matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded) =>
+            {
+                return Ok(None);
+            }
+            rows => rows?,
+        };
+        let text =
+            |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
+        let rows = rows
+            .iter()
+            .map(|row| std::array::from_fn(|at| text(row.get(at))));
+        Ok(Some(rows.collect()))
+    }
+
+    async fn schemas(&self, request: CommandGetDbSchemas) -> Result<RecordBatch, Failure> {
+        let listing = json!({
+            "what": "stored-schemas",
+            "catalog": request.catalog,
+            "schema": request.db_schema_filter_pattern.as_deref().map(spark_pattern),
+        });
+        let Some(rows) = self.listing::<2>(listing).await? else {
+            return self.shown_schemas(request).await;
+        };
+        let mut builder = request.into_builder();
+        for [catalog, schema] in rows {
+            builder.append(catalog, schema);
+        }
+        Ok(builder.build().map_err(ServiceError::internal)?)
+    }
+
+    async fn tables(&self, mut request: CommandGetTables) -> Result<RecordBatch, Failure> {
+        // Some clients send `table` in lower case.
+        for kind in &mut request.table_types {
+            kind.make_ascii_uppercase();
+        }
+        let listing = json!({
+            "what": if request.include_schema { "stored-columns" } else { "stored-tables" },
+            "catalog": request.catalog,
+            "schema": request.db_schema_filter_pattern.as_deref().map(spark_pattern),
+            "name": request.table_name_filter_pattern.as_deref().map(spark_pattern),
+            "types": request.table_types,
+        });
+        let Some(rows) = self.listing::<5>(listing).await? else {
+            return self.shown_tables(request).await;
+        };
+        let mut builder = request.into_builder();
+        for [catalog, schema, name, kind, columns] in rows {
+            let added = builder.append(catalog, schema, name, kind, &table_schema::read(&columns));
+            added.map_err(ServiceError::internal)?;
+        }
+        Ok(builder.build().map_err(ServiceError::internal)?)
+    }
+
+    async fn shown_catalogs(&self, only: Option<&str>) -> Result<Vec<String>, Failure> {
         if let Some(catalog) = only {
             // An empty catalog name asks for schemas that belong to no catalog. Spark has no such schemas.
             let catalog = Some(catalog.to_owned()).filter(|it| !it.is_empty());
@@ -92,8 +160,8 @@ impl Call {
     }
 
     /// The schemas that match the request, with their catalogs.
-    async fn schemas(&self, request: CommandGetDbSchemas) -> Result<RecordBatch, Failure> {
-        let catalogs = self.catalogs(request.catalog.as_deref()).await?;
+    async fn shown_schemas(&self, request: CommandGetDbSchemas) -> Result<RecordBatch, Failure> {
+        let catalogs = self.shown_catalogs(request.catalog.as_deref()).await?;
         let pattern = request.db_schema_filter_pattern.as_deref();
         let like = pattern.map(|it| format!(" LIKE '{}'", spark_pattern(it)));
         let like = like.unwrap_or_default();
@@ -107,16 +175,12 @@ impl Call {
         Ok(builder.build().map_err(ServiceError::internal)?)
     }
 
-    async fn tables(&self, mut request: CommandGetTables) -> Result<RecordBatch, Failure> {
-        // Some clients send `table` in lower case.
-        for kind in &mut request.table_types {
-            kind.make_ascii_uppercase();
-        }
+    async fn shown_tables(&self, request: CommandGetTables) -> Result<RecordBatch, Failure> {
         let schemas = CommandGetDbSchemas {
             catalog: request.catalog.clone(),
             db_schema_filter_pattern: request.db_schema_filter_pattern.clone(),
         };
-        let schemas = self.schemas(schemas).await?;
+        let schemas = self.shown_schemas(schemas).await?;
         let [catalogs, names] = [0, 1].map(|it| schemas.column(it).as_string::<i32>());
         let schemas = catalogs.iter().flatten().zip(names.iter().flatten());
         let schemas = schemas.map(|(catalog, schema)| (catalog.to_owned(), schema.to_owned()));

@@ -6,7 +6,7 @@ use libra_api::SubmitRequest;
 use libra_proto::registry::StatementState;
 use libra_proto::sql::quoted;
 use libra_proto::types::{ErrorClass, JobId};
-use libra_service::{ErrorCode, ServiceError, StatementSnapshot};
+use libra_service::{ErrorCode, SHOW_METADATA, ServiceError, StatementSnapshot};
 use serde_json::json;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -131,7 +131,7 @@ pub(crate) async fn list(call: &Call<'_>, kind: i32, what: &str) -> Result<Field
     });
     let request = SubmitRequest {
         description: Some(format!("Thrift: a client lists {what}")),
-        ..SubmitRequest::sql(format!("SHOW JDBC METADATA {listing}"))
+        ..SubmitRequest::sql(format!("{SHOW_METADATA}{listing}"))
     };
     let job = session.submit(call, request, &[]).await?.job();
     match until_succeeded(call.services, job).await {

@@ -333,6 +333,7 @@ pub fn describe_change(kind: &Kind) -> Option<(&'static str, Value)> {
         Kind::UserChanged(it) => of("user-enabled", it),
         Kind::GrantsChanged(it) => of("grants-changed", it),
         Kind::PolicyChanged(it) => of("policy-changed", it),
+        Kind::OwnerChanged(it) => of("owner-changed", it),
         Kind::RangerChanged(it) => of("ranger-changed", it),
         Kind::NodeStateChanged(it) => of("node-state-changed", it),
         Kind::NodeRemoved(it) => of("node-removed", it),

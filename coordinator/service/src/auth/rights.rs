@@ -10,13 +10,14 @@ use libra_actors::spark::{
 use libra_config::{Launch, Manager, why_locked};
 use libra_proto::admin;
 use libra_proto::registry::{
-    ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, StatementAccess,
-    command,
+    ChangeGrants, Grant, GrantChange, GrantRecord, ObjectKind, Right, RightsMode, SetOwner,
+    StatementAccess, command,
 };
 use libra_proto::types::{EVERYONE, GrantError, Naming, RANGER_DECIDES};
 use libra_raft::registry::Registry;
 use libra_rights::{AskedGrant, Principals, Review};
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use crate::caller::forbidden;
 use crate::{BackgroundService, Caller, ErrorCode, READER, RightsService, Role, ServiceError};
@@ -128,6 +129,7 @@ impl RightsService {
         let object = object.transpose()?;
         let user = filter.user.map(|it| it.strip_prefix("user:").unwrap_or(it));
         self.core.catch_up(caller).await?;
+        let object = self.resolve_filter(object).await;
         if filter.missing {
             self.fetch_missing_rights().await;
         }
@@ -188,10 +190,20 @@ impl RightsService {
                 "at least one right, and at least one user or group",
             ));
         };
-        let object = self.catalog_object(&first.grant).await;
+        let resolved = self.resolve(&first.grant).await;
+        // The look-up may have used up the time for reaching the leader.
+        let caller = &self.core.with_new_deadline(caller);
         self.core.catch_up(caller).await?;
-        let owners = owners_of(object.as_ref());
-        if !grants
+        let object = resolved.in_catalog.as_ref();
+        let mut canonical = grants.clone();
+        for asked in canonical
+            .iter_mut()
+            .filter(|it| it.grant.name == first.grant.name)
+        {
+            asked.grant.name.clone_from(&resolved.object.name);
+        }
+        let owners = owners_of(object);
+        if !canonical
             .iter()
             .all(|it| self.may_manage(caller, &it.grant, &owners))
         {
@@ -201,19 +213,17 @@ impl RightsService {
                 caller.user()
             )));
         }
-        self.review_and_commit(caller, &grants, change, object.as_ref())
-            .await
-    }
-
-    /// Asks the Spark servers about the object of a grant. `None` if none of them answers.
-    pub(crate) async fn catalog_object(&self, grant: &Grant) -> Option<CatalogObject> {
-        if matches!(grant.kind(), ObjectKind::Path | ObjectKind::Code) {
-            return None;
+        if change == GrantChange::Revoke {
+            let pairs = grants.iter().zip(canonical);
+            canonical = pairs
+                .flat_map(|(written, it)| self.spellings_to_revoke(&written.grant, it))
+                .collect();
         }
-        let (clients, grant) = (self.working_servers(), GrantMessage::from(grant));
-        let answers = join_all(clients.iter().map(|it| it.catalog_object(&grant))).await;
-        // Servers can have different catalogs.
-        answers.into_iter().flatten().max_by_key(|it| it.exists)
+        let mut outcome = self
+            .review_and_commit(caller, &canonical, change, object)
+            .await?;
+        outcome.warnings.extend(resolved.warning);
+        Ok(outcome)
     }
 
     /// Clients for the shared Spark servers that run statements now.
@@ -320,13 +330,22 @@ impl RightsService {
 
     /// Whether the caller may grant and revoke rights on the object of a grant. See [`owners_of`] for `owners`.
     pub(crate) fn may_manage(&self, caller: &Caller, object: &Grant, owners: &[Grant]) -> bool {
+        self.manages_any(caller, owners, |it| it.applies_to_object(object))
+    }
+
+    /// Whether the caller is an administrator, or may manage an object that matches.
+    pub(crate) fn manages_any(
+        &self,
+        caller: &Caller,
+        owners: &[Grant],
+        matches: impl Fn(&Grant) -> bool,
+    ) -> bool {
         if caller.may_administer().is_ok() {
             return true;
         }
         let is_owned = self.core.view(|registry| {
             let own = owners.iter().filter(|it| it.to == caller.user().as_str());
-            own.chain(owned_by(registry, caller))
-                .any(|it| it.applies_to_object(object))
+            own.chain(owned_by(registry, caller)).any(&matches)
         });
         is_owned && caller.may_run().is_ok() && !self.statement_access(caller).is_reader
     }
@@ -360,6 +379,13 @@ impl RightsService {
         let caller = caller.with_unchecked_name(request.user.parse().ok());
         if let Some(policy) = &request.policy {
             return self.commit_policy(&caller, request, policy).await;
+        }
+        if let Some(ownership) = &request.ownership {
+            let change = command::Kind::SetOwner(SetOwner {
+                ownership: Some(ownership.clone().into()),
+                request_id: request_id(request),
+            });
+            return self.core.change(&caller, change).await.map(|_| Vec::new());
         }
         let change = match request.revoke {
             true => GrantChange::Revoke,
@@ -519,7 +545,7 @@ impl RightsService {
 }
 
 impl BackgroundService {
-    /// Commits a `GRANT`, a `REVOKE` or a change of a policy, and returns the answer for it. Spark has checked that its
+    /// Commits a `GRANT`, a `REVOKE` or a change of a policy or owner, and returns the answer for it. Spark has checked that its
     /// user may do this.
     pub async fn commit_grant_request(&self, request: &GrantRequest) -> GrantAnswer {
         match self.rights.commit_statement(request).await {
@@ -543,6 +569,12 @@ impl BackgroundService {
             self.rights.record_missing(&reported).await;
         }
     }
+}
+
+/// The id by which the registry recognizes a request that Spark has handed out twice.
+pub(crate) fn request_id(request: &GrantRequest) -> Vec<u8> {
+    let id = Uuid::new_v5(&Uuid::NAMESPACE_OID, request.id.as_bytes());
+    id.into_bytes().to_vec()
 }
 
 /// Reads the names in the grants of an SQL statement.

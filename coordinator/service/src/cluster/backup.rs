@@ -211,6 +211,7 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             | Entity::PastKey(_)
             | Entity::UsageDay(_)
             | Entity::Grant(_)
+            | Entity::Ownership(_)
             | Entity::Policy(_)
             | Entity::RangerCopy(_)
             | Entity::ServerGroup(_)

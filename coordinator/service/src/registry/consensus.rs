@@ -170,6 +170,7 @@ impl Core {
 
     fn command(&self, caller: &Caller, kind: command::Kind) -> Command {
         let request_id = match &kind {
+            command::Kind::SetOwner(change) => change.request_id.clone(),
             command::Kind::ChangePolicy(change) => change.request_id.clone(),
             kind if is_repeatable(kind) => Vec::new(),
             _ => Uuid::new_v4().into_bytes().to_vec(),

@@ -9,6 +9,7 @@ use libra_proto::registry::{Grant, GrantRecord, ObjectKind, Right};
 use libra_proto::types::{EVERYONE, Naming, RANGER_DECIDES};
 use libra_rights::{Sources, gives};
 
+use super::objects::Resolved;
 use crate::auth::rights::{is_left_to_ranger, owners_of};
 use crate::caller::forbidden;
 use crate::{Caller, RightsService, ServiceError};
@@ -62,10 +63,10 @@ impl RightsService {
         question: RightsQuestion<'_>,
     ) -> Result<RightsOfUser, ServiceError> {
         let user = question.user.strip_prefix("user:").unwrap_or(question.user);
-        let object = object_of(&question)?;
+        let mut object = object_of(&question)?;
         let right = question.right.and(object.as_ref()).map(Grant::right);
         self.core.catch_up(caller).await?;
-        let (mut owners, mut warnings) = match &object {
+        let (mut owners, mut warnings) = match &mut object {
             Some(object) => self.owners_or_warning(object).await,
             None if question.skips_search || !caller.sees(user) => Default::default(),
             None => self.owned_or_warnings(caller, user).await,
@@ -121,7 +122,9 @@ impl RightsService {
         let object = Grant::parse(Right::Select.label(), name, EVERYONE, Naming::Sql)
             .map_err(|error| ServiceError::invalid("name", name, error.allowed))?;
         self.core.catch_up(caller).await?;
-        let in_catalog = self.catalog_object(&object).await;
+        let Resolved {
+            object, in_catalog, ..
+        } = self.resolve(&object).await;
         let owners = owners_of(in_catalog.as_ref());
         let may_manage = self.may_manage(caller, &object, &owners);
         let is_complete = may_manage || caller.sees_only().is_none();
@@ -200,8 +203,11 @@ impl RightsService {
         with_reasons.collect()
     }
 
-    pub(super) async fn owners_or_warning(&self, object: &Grant) -> (Vec<Grant>, Vec<String>) {
-        let in_catalog = self.catalog_object(object).await;
+    /// Also gives `object` its canonical name.
+    pub(super) async fn owners_or_warning(&self, object: &mut Grant) -> (Vec<Grant>, Vec<String>) {
+        let resolved = self.resolve(object).await;
+        *object = resolved.object;
+        let in_catalog = resolved.in_catalog;
         let has_owner = matches!(object.kind(), ObjectKind::Table | ObjectKind::Schema);
         let warning = (has_owner && in_catalog.is_none()).then(|| NO_OWNERS.to_owned());
         (

@@ -16,6 +16,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use crate::clock::millis;
+use crate::spark::names::catalog_settings;
 use crate::{Caller, RightsService, ServiceError};
 
 /// How long one server may take. It waits for the lock of each table.
@@ -233,9 +234,15 @@ impl RightsService {
             .open(&Uuid::new_v4().to_string(), &BTreeMap::new())
             .await?;
         let (session, access) = (server.session(&incarnation), self.statement_access(caller));
-        let rows = session
-            .catalog(caller.user().as_str(), &access, sql, TIME_LIMIT)
-            .await;
+        let settings = catalog_settings(self.core.config());
+        let rows = match session.config_set_defaults(&settings).await {
+            Ok(()) => {
+                session
+                    .catalog(caller.user().as_str(), &access, sql, TIME_LIMIT)
+                    .await
+            }
+            Err(error) => Err(error),
+        };
         if let Err(error) = session.release_session().await {
             tracing::debug!(%error, "cannot release a Spark session; Spark ends it by itself");
         }

@@ -2,6 +2,7 @@
 
 pub(crate) mod explain;
 pub(crate) mod hand_over;
+mod objects;
 mod policies;
 pub(crate) mod refusals;
 mod views;

@@ -7,9 +7,8 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{EVERYONE, Naming, RANGER_DECIDES};
 use libra_rights::Review;
-use uuid::Uuid;
 
-use crate::auth::rights::{asked_by, grants_in_force};
+use crate::auth::rights::{asked_by, grants_in_force, request_id};
 use crate::caller::forbidden;
 use crate::{Caller, RightsService, ServiceError};
 
@@ -33,10 +32,11 @@ impl RightsService {
         let object = object.transpose()?;
         let user = user.map(|it| it.strip_prefix("user:").unwrap_or(it));
         self.core.catch_up(caller).await?;
+        let mut object = self.resolve_filter(object).await;
         let mut records = self.policies_on(object.as_ref());
         // Only Spark knows the owners.
         let owner = caller.sees_only().map(|it| it.as_str()).or(user);
-        let (owners, mut warnings) = match (owner, &object) {
+        let (owners, mut warnings) = match (owner, &mut object) {
             (Some(_), Some(table)) if table.name.len() > 2 => self.owners_or_warning(table).await,
             (Some(owner), _) if !records.is_empty() => self.owned_or_warnings(caller, owner).await,
             _ => Default::default(),
@@ -62,9 +62,7 @@ impl RightsService {
                     .chain(owners.iter().filter(|it| it.to == user))
             };
             let binds = |policy: &Policy| {
-                let table = policy.select_for(user);
-                policy.names(user, &access.groups)
-                    && !owned().any(|it| it.applies_to_object(&table))
+                policy.names(user, &access.groups) && !owned().any(|it| policy.is_within(it))
             };
             records.retain(|it| !access.is_admin && it.policy.as_ref().is_some_and(binds));
         }
@@ -81,8 +79,7 @@ impl RightsService {
 
     /// The policies of a table, or of all tables in a schema or catalog. `None` = all.
     pub(super) fn policies_on(&self, object: Option<&Grant>) -> Vec<PolicyRecord> {
-        let is_inside =
-            |policy: &Policy| object.is_none_or(|it| policy.table.starts_with(&it.name));
+        let is_inside = |policy: &Policy| object.is_none_or(|it| policy.is_within(it));
         self.core.view(|registry| {
             let records = registry.policy_records();
             records
@@ -102,7 +99,7 @@ impl RightsService {
         let is_visible = |policy: &Policy| {
             caller.sees(&policy.author)
                 || policy.names(user, caller.groups())
-                || self.may_manage(caller, &policy.select_for(user), owners)
+                || self.manages_any(caller, owners, |it| policy.is_within(it))
         };
         let visible = records
             .iter()
@@ -158,11 +155,10 @@ impl RightsService {
             }
         }
         let label = policy.label();
-        let id = Uuid::new_v5(&Uuid::NAMESPACE_OID, request.id.as_bytes());
         let change = command::Kind::ChangePolicy(ChangePolicy {
             action: action.into(),
             policy: Some(policy),
-            request_id: id.into_bytes().to_vec(),
+            request_id: request_id(request),
         });
         if !self.core.change(caller, change).await? {
             warnings.push(match action.is_drop() {

@@ -3,19 +3,23 @@
 //! **Invariant:** a query for names takes no slot and starts no Spark job, so it never delays statements, nor do
 //! statements delay it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use libra_actors::spark::{Client, ClientOptions, SparkError, SparkErrorKind, SparkSession};
+use libra_config::Config;
 use libra_proto::registry::StatementAccess;
 use libra_proto::sql::quoted;
-use libra_proto::types::SessionId;
+use libra_proto::types::{DEFAULT_CATALOG_KEY, SessionId, quoted_name};
 use libra_storage::texts;
+use serde_json::json;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::{Caller, ErrorCode, ServiceError, SessionService};
 
+/// The start of the plug-in's statement that lists catalogs and their contents. A `listing` follows: see `proto/plugin`.
+pub const SHOW_METADATA: &str = "SHOW JDBC METADATA ";
 /// Maximum number of concurrent queries for names on one node. Without this limit, queries would pile up when Spark's
 /// catalog is slow.
 pub(crate) const MAX_CONCURRENT_QUERIES: usize = 4;
@@ -31,21 +35,29 @@ pub enum NameQuery {
     /// The columns of a table. The table's name has no catalog and no schema.
     Columns(String),
     /// The contents of the object at this path, which starts with the catalog. A catalog contains schemas, a schema
-    /// contains tables and views, and a table contains columns. An empty path lists the catalogs.
+    /// contains tables and views, and a table contains columns. An empty path lists the catalogs. The schema is one
+    /// element, written as in SQL: `hr.eu` is a nested one.
     In(Vec<String>),
-    /// The views of the schema at this path, and temporary views.
-    Views(Vec<String>),
 }
 
 impl NameQuery {
-    /// Returns the SQL statement, and the positions of two result columns: the name, and its details.
+    /// The statement for the plug-in. `None` for columns.
+    fn to_listing(&self) -> Option<String> {
+        let listing = match self {
+            Self::Tables => json!({"what": "current-names"}),
+            Self::In(path) if path.len() <= 2 => {
+                json!({"what": "names", "catalog": path.first(), "schema": path.get(1)})
+            }
+            Self::In(_) | Self::Columns(_) => return None,
+        };
+        Some(format!("{SHOW_METADATA}{listing}"))
+    }
+
+    /// Returns Spark's own statement, and the positions of two result columns: the name, and its details.
     fn to_sql(&self) -> (String, [usize; 2]) {
-        let dotted = |path: &[String]| path.iter().map(|it| quoted(it)).collect::<Vec<_>>();
-        let dotted = |path| dotted(path).join(".");
         match self {
             Self::Tables => ("SHOW TABLES".to_owned(), [1, 0]),
             Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted(table)), [0, 1]),
-            Self::Views(path) => (format!("SHOW VIEWS IN {}", dotted(path)), [1, 0]),
             Self::In(path) => match path.len() {
                 0 => ("SHOW CATALOGS".to_owned(), [0, 1]),
                 1 => (format!("SHOW SCHEMAS IN {}", dotted(path)), [0, 1]),
@@ -56,9 +68,17 @@ impl NameQuery {
     }
 }
 
+fn dotted(path: &[String]) -> String {
+    let parts = path.iter().enumerate().map(|(level, part)| match level {
+        1 => quoted_name(part),
+        _ => quoted(part),
+    });
+    parts.collect::<Vec<_>>().join(".")
+}
+
 impl SessionService {
     /// Returns names that a session sees. If the session does not exist yet, returns the names that a new session would
-    /// see. Each name has a detail: the type of a column, or the schema of a table or view (empty if it is temporary).
+    /// see. Each name has a detail: the type of a column, or in a schema `table`, `view` or `temporary view`.
     ///
     /// # Errors
     /// When the caller may not run statements in this session, or there is no leader. When Spark does not answer in time,
@@ -100,7 +120,15 @@ impl SessionService {
         let user = (caller.user.as_str(), &self.rights.statement_access(caller));
         let names = match incarnation {
             Some(incarnation) => query_names(&client.session(incarnation), user, names).await,
-            None => query_names_in_new_session(&client, user, names).await,
+            None => {
+                query_names_in_new_session(
+                    &client,
+                    &catalog_settings(self.core.config()),
+                    user,
+                    names,
+                )
+                .await
+            }
         };
         names.map_err(|error| match error.kind {
             SparkErrorKind::Statement => {
@@ -114,6 +142,15 @@ impl SessionService {
     }
 }
 
+/// The part of `spark.config` that defines catalogs. Libra's own short sessions need it too.
+pub(crate) fn catalog_settings(config: &Config) -> BTreeMap<String, String> {
+    let mut settings = config.spark.conf.clone();
+    // Spark lets no session change the default database of its own catalog.
+    settings.remove("spark.sql.catalog.spark_catalog.defaultDatabase");
+    settings.retain(|key, _| key == DEFAULT_CATALOG_KEY || key.starts_with("spark.sql.catalog."));
+    settings
+}
+
 fn no_answer() -> ServiceError {
     ServiceError::new(ErrorCode::DeadlineExceeded, "Spark did not answer")
 }
@@ -123,8 +160,46 @@ async fn query_names(
     user: (&str, &StatementAccess),
     names: &NameQuery,
 ) -> Result<Vec<(String, String)>, SparkError> {
-    let (sql, columns) = names.to_sql();
     let (name, access) = user;
+    if let Some(sql) = names.to_listing() {
+        match session.listing(name, access, &sql, QUERY_TIMEOUT).await {
+            // Only the plug-in knows this statement.
+            Err(error) if error.kind == SparkErrorKind::Statement => {}
+            rows => {
+                let rows = rows?;
+                let found = texts(&rows, 0).into_iter().zip(texts(&rows, 1));
+                return Ok(found.take(MAX_NAMES).collect());
+            }
+        }
+    }
+    let mut found = show(session, user, names.to_sql()).await?;
+    if let NameQuery::In(path) = names
+        && path.len() == 2
+    {
+        let views = format!("SHOW VIEWS IN {}", dotted(path));
+        let views: BTreeSet<_> = match show(session, user, (views, [1, 0])).await {
+            // Catalogs without views refuse the query.
+            Err(error) if error.kind == SparkErrorKind::Statement => BTreeSet::new(),
+            views => views?.into_iter().collect(),
+        };
+        for entry in &mut found {
+            let kind = match (views.contains(entry), entry.1.is_empty()) {
+                (true, true) => "temporary view",
+                (true, false) => "view",
+                (false, _) => "table",
+            };
+            kind.clone_into(&mut entry.1);
+        }
+    }
+    Ok(found)
+}
+
+/// Runs a statement of [`NameQuery::to_sql`].
+async fn show(
+    session: &SparkSession,
+    (name, access): (&str, &StatementAccess),
+    (sql, columns): (String, [usize; 2]),
+) -> Result<Vec<(String, String)>, SparkError> {
     let rows = session.catalog(name, access, &sql, QUERY_TIMEOUT).await?;
     let [names, details] = columns.map(|column| texts(&rows, column).into_iter());
     // The answer to `DESCRIBE TABLE` may have a section about partitions after the columns.
@@ -135,13 +210,17 @@ async fn query_names(
 
 async fn query_names_in_new_session(
     client: &Client,
+    settings: &BTreeMap<String, String>,
     user: (&str, &StatementAccess),
     names: &NameQuery,
 ) -> Result<Vec<(String, String)>, SparkError> {
     let id = Uuid::new_v4().to_string();
     let incarnation = client.open(&id, &BTreeMap::new()).await?;
     let session = client.session(&incarnation);
-    let names = query_names(&session, user, names).await;
+    let names = match session.config_set_defaults(settings).await {
+        Ok(()) => query_names(&session, user, names).await,
+        Err(error) => Err(error),
+    };
     if let Err(error) = session.release_session().await {
         tracing::debug!(%error, "cannot release a Spark session; Spark ends it by itself");
     }

@@ -114,6 +114,7 @@ fn state_of(registry: &Registry, group: &str, admins: &Members) -> PushedState {
             grants: grants.into_iter().map(GrantMessage::from).collect(),
             users: users.collect(),
             policies: registry.policies().cloned().map(Into::into).collect(),
+            owners: registry.owners().cloned().map(Into::into).collect(),
             ranger: ranger_of(registry),
         },
     }

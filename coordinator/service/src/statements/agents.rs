@@ -9,7 +9,7 @@ use libra_api::SubmitRequest;
 use libra_config::McpMode;
 use libra_proto::registry::{NoteAnswer, Sharing, StatementSource, command};
 use libra_proto::sql::{can_write, may_add_to_session};
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, quoted_name};
 use libra_raft::registry::{Registry, SHARED_SESSION};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -18,12 +18,10 @@ use uuid::Uuid;
 use crate::caller::forbidden;
 use crate::statements::tags::add_tag;
 use crate::{
-    Caller, Client, ServiceError, StatementService, StatementSnapshot, Submission, Submitted,
-    body_hash,
+    Caller, Client, SHOW_METADATA, ServiceError, StatementService, StatementSnapshot, Submission,
+    Submitted, body_hash,
 };
 
-/// The start of the plug-in's statement that lists tables. Its columns are those of JDBC's `getTables`.
-pub const LIST_TABLES: &str = "SHOW JDBC METADATA ";
 /// Agents forget their statements, so each read has a timeout.
 const READ_TIMEOUT_SECONDS: f64 = 600.0;
 /// How long the record of an answer waits for a leader.
@@ -73,16 +71,13 @@ impl AgentWork {
             | Self::Execute {
                 sql, parameters, ..
             } => (sql, parameters),
-            Self::Describe { table } => (
-                "DESCRIBE TABLE IDENTIFIER(?)".to_owned(),
-                Some(json!([table])),
-            ),
+            // Delta Lake's parser does not pass the parameter of `IDENTIFIER(?)` on.
+            Self::Describe { table } => (format!("DESCRIBE TABLE {}", quoted_name(&table)), None),
             Self::Tables { schema, like } => {
                 let schema = schema.map(|it| it.replace('`', "").replace('_', "\\_"));
-                let mut names = schema.iter().flat_map(|it| it.rsplitn(2, '.'));
-                let (schema, catalog) = (names.next(), names.next());
-                let listing = json!({"what": "tables", "catalog": catalog, "schema": schema, "name": like, "types": []});
-                (format!("{LIST_TABLES}{listing}"), None)
+                let listing =
+                    json!({"what": "tables", "schema": schema, "name": like, "types": []});
+                (format!("{SHOW_METADATA}{listing}"), None)
             }
         }
     }

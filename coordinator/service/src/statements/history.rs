@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use libra_proto::registry::StatementRecord;
-use libra_proto::types::{JobId, NodeId, SessionId};
+use libra_proto::types::{JobId, NodeId, SessionId, folded_name};
 use libra_raft::registry::Registry;
 use libra_storage::history::{
     HistoryError, LoadReport, Loads, PAGE_CODE_BYTES, RunTimes, Search, SearchPage, TIME_LIMIT,
@@ -158,7 +158,7 @@ impl StatementService {
         table: &str,
     ) -> Result<Vec<TableUser>, ServiceError> {
         let mut users = self.core.registry.history.table_users(table).await?;
-        let (table, now_ms) = (table.to_lowercase(), self.core.now_ms());
+        let (table, now_ms) = (folded_name(table), self.core.now_ms());
         self.core.view(|registry| {
             for statement in registry.running_statements() {
                 add_running_uses(&mut users, statement, &table, now_ms);
@@ -290,7 +290,7 @@ fn add_running_uses(
     now_ms: u64,
 ) {
     for (names, is_write) in [(&statement.reads, false), (&statement.writes, true)] {
-        if names.iter().any(|it| it == table) {
+        if names.iter().any(|it| folded_name(it) == table) {
             let earlier = users.extract_if(.., |it| {
                 it.user == statement.user && it.is_write == is_write
             });

@@ -11,7 +11,7 @@ use libra_api::{ALLOWED_TIMES, Allowed, FieldError, Timestamp, parse_time};
 use libra_proto::admin;
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::secrets;
-use libra_proto::types::{JobId, PoolName, SessionId, UserName};
+use libra_proto::types::{JobId, PoolName, SessionId, UserName, folded_name};
 use rusqlite::types::Value;
 
 /// The names that clients use for the states of a statement.
@@ -243,9 +243,14 @@ impl StatementFilter {
         let Some(wanted) = &self.table else {
             return true;
         };
-        let (wanted, suffix) = (wanted.to_lowercase(), format!(".{}", wanted.to_lowercase()));
-        let mut used = record.reads.iter().chain(&record.writes);
-        used.any(|name| *name == wanted || name.ends_with(&suffix))
+        let wanted = folded_name(wanted);
+        let suffix = format!(".{wanted}");
+        let mut used = record
+            .reads
+            .iter()
+            .chain(&record.writes)
+            .map(|it| folded_name(it));
+        used.any(|name| name == wanted || name.ends_with(&suffix))
     }
 
     /// Whether the statement's text or description contains the wanted text.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libra_proto::registry::StatementRecord;
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, folded_name};
 use rusqlite::{Connection, params};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -45,7 +45,7 @@ pub(super) fn table_label(name: &str) -> i64 {
 fn labels(record: &StatementRecord) -> Vec<i64> {
     let mut labels: Vec<_> = record.tags.iter().map(|it| tag_label(it)).collect();
     for (name, _) in tables(record) {
-        labels.push(table_label(name));
+        labels.push(table_label(&name));
         labels.extend(
             name.match_indices('.')
                 .map(|(dot, _)| table_label(&name[dot + 1..])),
@@ -54,10 +54,10 @@ fn labels(record: &StatementRecord) -> Vec<i64> {
     labels
 }
 
-/// Each table of a statement, and whether the statement has written it.
-fn tables(record: &StatementRecord) -> impl Iterator<Item = (&String, bool)> {
-    let reads = record.reads.iter().map(|name| (name, false));
-    reads.chain(record.writes.iter().map(|name| (name, true)))
+/// The search key of each table of a statement, and whether the statement has written it.
+fn tables(record: &StatementRecord) -> impl Iterator<Item = (String, bool)> {
+    let reads = record.reads.iter().map(|name| (folded_name(name), false));
+    reads.chain(record.writes.iter().map(|name| (folded_name(name), true)))
 }
 
 /// Changes the index within one transaction. After [`IndexWriter::add`], call [`IndexWriter::finish`] before the commit.

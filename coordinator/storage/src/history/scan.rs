@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, folded_name};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, params_from_iter};
 
@@ -187,7 +187,7 @@ impl Search {
         let table = filter
             .table
             .as_ref()
-            .map(|it| index::table_label(&it.to_lowercase()));
+            .map(|it| index::table_label(&folded_name(it)));
         let mut labels: Vec<_> = tag.into_iter().chain(table).collect();
         let is_of_one_user = filter.user.is_some() || self.owner.is_some();
         // CROSS JOIN makes SQLite start with the table on its left.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 
 use libra_proto::registry::{StatementRecord, StatementState};
-use libra_proto::types::JobId;
+use libra_proto::types::{JobId, folded_name};
 use rusqlite::{Connection, OptionalExtension as _};
 
 use super::blocks::IDS_PER_BLOCK;
@@ -115,7 +115,7 @@ impl History {
     /// # Errors
     /// When the history's file cannot be read.
     pub async fn table_users(&self, table: &str) -> Result<Vec<TableUser>, HistoryError> {
-        let table = table.to_lowercase();
+        let table = folded_name(table);
         self.read(move |connection| Ok(index::table_users(connection, &table)?))
             .await
     }

@@ -695,6 +695,18 @@ async fn unsent_lineage_outlives_the_quota_of_hits_up_to_a_limit() {
     }
 }
 
+#[tokio::test]
+async fn a_search_finds_a_table_in_any_case() {
+    let mut record = statement(1, "ann", "TABLE t");
+    record.reads = vec!["lake.hr.`Bonus`".to_owned()];
+    let kept = TestHistory::with([record]).await;
+    for name in ["bonus", "HR.Bonus", "lake.hr.`Bonus`"] {
+        assert_eq!(kept.jobs(|it| it.table = Some(name.to_owned())).await, [1]);
+    }
+    let users = kept.history.table_users("lake.hr.`Bonus`").await.unwrap();
+    assert_eq!(users.len(), 1);
+}
+
 /// Statements in eight blocks, with gaps. Sessions, pools and states are rare or frequent, and run times are in no order.
 fn scattered() -> Vec<StatementRecord> {
     let of = |job: u64| {

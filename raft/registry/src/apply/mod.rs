@@ -19,6 +19,7 @@ mod lineage;
 mod locks;
 mod moves;
 mod nodes;
+mod owners;
 mod parking;
 mod policies;
 mod pools;
@@ -243,6 +244,7 @@ impl Step<'_> {
             Kind::UpdateOperation(command) => self.update_operation(command),
             Kind::RecordUsage(command) => self.record_usage(command),
             Kind::ChangeGrants(command) => self.change_grants(command),
+            Kind::SetOwner(command) => self.set_owner(command),
             Kind::ChangePolicy(command) => self.change_policy(command),
             Kind::HandOverPolicies(command) => self.hand_over_policies(command),
             Kind::NoteRangerPoll(command) => Ok(self.note_ranger_poll(command)),

@@ -15,6 +15,7 @@ use crate::error::reject;
 
 // Every node and every Spark server keeps all policies in memory.
 const MAX_POLICY_BYTES: usize = 16 << 10;
+const MAX_BINDINGS_BYTES: usize = 64 << 10;
 const MAX_TOTAL_BYTES: usize = 8 << 20;
 /// So that one user cannot take all the room.
 const MAX_AUTHOR_BYTES: usize = 2 << 20;
@@ -112,7 +113,16 @@ impl Step<'_> {
         let of_author = bytes + of_author.map(Policy::encoded_len).sum::<usize>();
         let total = bytes + others().map(Policy::encoded_len).sum::<usize>();
         let limits = [
-            (bytes, MAX_POLICY_BYTES, "bytes in one policy"),
+            (
+                bytes - policy.bindings.len(),
+                MAX_POLICY_BYTES,
+                "bytes in one policy",
+            ),
+            (
+                policy.bindings.len(),
+                MAX_BINDINGS_BYTES,
+                "bytes in the resolved names of one policy",
+            ),
             (
                 of_table().count() + 1,
                 MAX_PER_TABLE,

@@ -12,7 +12,7 @@ fn change(change: GrantChange, to: &str) -> Kind {
         grants: vec![
             Grant::parse(
                 "SELECT",
-                "sales.orders",
+                "spark_catalog.sales.orders",
                 to,
                 libra_proto::types::Naming::Sql,
             )

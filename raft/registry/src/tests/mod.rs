@@ -20,6 +20,7 @@ mod locks;
 mod moves;
 mod nodes;
 mod nodes_bench;
+mod owners;
 mod pauses;
 mod policies;
 mod pool_limits;

@@ -108,6 +108,10 @@ fn policies_are_created_replaced_and_dropped_by_table_and_name() {
     stricter.expression = "NULL".to_owned();
     assert!(bench.changed(change(Create, &elsewhere)));
     assert!(bench.changed(change(Replace, &stricter)));
+    stricter.bindings = "b".repeat((64 << 10) + 1);
+    conflicts(&mut bench, change(Replace, &stricter), "allowed: 65536");
+    stricter.bindings.pop();
+    assert!(bench.changed(change(Replace, &stricter)));
 
     let restored = Registry::restore(bench.records()).unwrap();
     assert_eq!(Vec::from_iter(restored.policies()), [&elsewhere, &stricter]);

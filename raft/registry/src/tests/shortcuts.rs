@@ -365,13 +365,14 @@ fn attacks_25_and_27_revisions_outlast_a_snapshot_but_shortcuts_no_restore() {
 }
 
 #[test]
-fn each_change_of_a_policy_or_of_rangers_copy_ends_shortcuts() {
+fn each_change_of_a_policy_an_owner_or_rangers_copy_ends_shortcuts() {
     let mut bench = bench();
     bench.change_settings(|it| it.set_rights(RightsMode::On));
     let filter = policies::filter("eu");
     for change in [
         policies::change(PolicyAction::Create, &filter),
         policies::hand_over(),
+        super::owners::set(ObjectKind::Table, "c.s.t", "ann"),
         policies::change(PolicyAction::Drop, &filter),
         policies::node_with_ranger(2, Some("hive")),
         policies::poll("hive", 0, Some(7), ""),

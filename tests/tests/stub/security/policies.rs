@@ -56,6 +56,7 @@ pub(crate) fn filter() -> Value {
     json!({
         "table": ["spark_catalog", "hr", "pay"], "name": "eu", "kind": "ROW_FILTER", "columns": [],
         "expression": "region = 'eu'", "to": ["everyone"], "except": ["hr", "etll"], "author": "alice",
+        "bindings": "opaque",
     })
 }
 
@@ -66,9 +67,14 @@ pub(crate) async fn ask(
     action: &str,
     policy: Value,
 ) -> Result<Value> {
+    let change = json!({"action": action, "policy": policy});
+    answer_to(stub, id, "policy", change).await
+}
+
+async fn answer_to(stub: &StubProcess, id: &str, field: &str, change: Value) -> Result<Value> {
     let request = json!({
         "id": id, "user": "alice", "revoke": false, "grants": [], "users": [], "all": false,
-        "object": {"exists": true, "owners": []}, "policy": {"action": action, "policy": policy},
+        "object": {"exists": true, "owners": [], "name": []}, field: change,
     });
     stub.configure(json!({"grant_request": request})).await?;
     until_some("the answer", TIME_LIMIT, || async {
@@ -331,5 +337,75 @@ async fn long_nobody_learns_the_counts_of_a_bound_statement() -> Result<()> {
             ensure!(!text.contains(&COUNT.to_string()), "{text}");
         }
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_ownership_record_reaches_spark_before_its_answer_and_outlasts_a_restore() -> Result<()>
+{
+    let (stub, audit) = (stub_with_rights().await?, NamedTempFile::new()?);
+    let cluster = guarded_cluster(&stub)
+        .nodes(1)
+        .set("libra.audit.file", audit.path().display())
+        .start()
+        .await?;
+    let root = Client::with_token(cluster.api(1)?, BOOTSTRAP);
+    submit(&root, "hang").await?;
+    let record = |owner: &str| json!({"kind": "TABLE", "name": ["c", "hr", "Pay"], "owner": owner, "objectId": "7"});
+    // The last request is a late duplicate.
+    for (id, sent, kept) in [
+        ("1", "ann", "ann"),
+        ("2", "bob", "bob"),
+        ("1", "ann", "bob"),
+    ] {
+        let answer = answer_to(&stub, id, "ownership", record(sent)).await?;
+        assert_eq!(answer["error"], "");
+        assert_eq!(
+            stub.pushed_state().await?["rights"]["owners"],
+            json!([record(kept)])
+        );
+    }
+    assert_eq!(root.get("rights").await?["grants"], json!([]));
+    until("the audit", TIME_LIMIT, || async {
+        Ok(std::fs::read_to_string(&audit)?
+            .matches("owner-changed")
+            .count()
+            == 2)
+    })
+    .await?;
+
+    let fresh = stub_with_rights().await?;
+    let new = restored(cluster, guarded_cluster(&fresh).nodes(1).start()).await?;
+    let rights =
+        rights_of_next_statement(&fresh, &Client::with_token(new.api(1)?, BOOTSTRAP)).await?;
+    assert_eq!(rights["owners"], json!([record("bob")]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_look_up_a_grant_keeps_its_case_in_the_configured_default_catalog() -> Result<()>
+{
+    let stub = stub_with_rights().await?;
+    let cluster = guarded_cluster(&stub)
+        .nodes(1)
+        .set("spark.config", "spark.sql.defaultCatalog=lake")
+        .start()
+        .await?;
+    let admin = Admin::with_token(cluster.node(1)?, BOOTSTRAP);
+    admin
+        .script(
+            "$ rights grant SELECT hr.Pay --to everyone
+               Libra took it as lake.hr.`Pay`
+             $ rights grant SELECT hr.pay --to everyone
+             $ rights grant SELECT spark_catalog.HR.Pay --to everyone
+             $ rights revoke SELECT hr.pay --from everyone",
+        )
+        .await?;
+    let listed = Client::with_token(cluster.api(1)?, BOOTSTRAP)
+        .get("rights")
+        .await?;
+    let grants = listed["grants"].as_array().into_iter().flatten();
+    let objects: Vec<_> = grants.map(|it| &it["object"]).collect();
+    assert_eq!(objects, ["lake.hr.`Pay`", "spark_catalog.hr.pay"]);
     Ok(())
 }

@@ -66,6 +66,22 @@ pub(super) const ROWS: &[Row] = &[
         )],
     ),
     (
+        "one catalog of a server refuses every call",
+        |facts| {
+            let details = [("a/lake", r#""UP""#), ("a/pg", r#""403""#)];
+            change_all(facts, |diagnosis| {
+                diagnosis.components.push(ComponentDiagnosis {
+                    name: "catalogs".to_owned(),
+                    up: false,
+                    details: details
+                        .map(|(key, state)| (key.to_owned(), state.to_owned()))
+                        .into(),
+                });
+            });
+        },
+        &[(Spark, Problem, None, "a cannot use the catalog pg: 403")],
+    ),
+    (
         "one node does not reach Spark",
         |facts| server(facts).set_reachable(Reachable::No),
         &[(

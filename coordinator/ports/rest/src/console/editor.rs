@@ -1,7 +1,5 @@
 //! `/sql`: the SQL editor. The JavaScript modules in `editor/` fill this page, and run statements over the REST API.
 
-use std::collections::HashSet;
-
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
@@ -10,7 +8,7 @@ use libra_proto::secrets;
 use libra_proto::sql::{self, KEYWORDS};
 use libra_proto::types::{DEFAULT_GROUP, JobId, SessionId, UserName};
 use libra_service::{
-    ErrorCode, NameQuery, Role, ServiceError, SessionFilter, StatementFilter, client_session_id,
+    NameQuery, Role, ServiceError, SessionFilter, StatementFilter, client_session_id,
 };
 use maud::{Markup, html};
 use serde_json::{Value, json};
@@ -27,8 +25,6 @@ use crate::routes::Head;
 /// Number of the user's most recent statements that the page shows.
 const HISTORY_LENGTH: usize = 20;
 const MAX_SESSIONS: usize = 100;
-/// Number of parts in the path of a schema: catalog and schema.
-const SCHEMA_DEPTH: usize = 2;
 
 pub(super) async fn show(visit: Visit) -> Result<Response, Problem> {
     let mut query = of_form(visit.head.uri(), &["job", "session", "pool"]);
@@ -238,25 +234,7 @@ pub(super) async fn names(State(api): State<Api>, head: Head) -> Result<Json<Vec
     };
     let caller = head.caller(&api);
     let sessions = &api.services().sessions;
-    let mut found = sessions.names(&caller, &session, &names).await?;
-    if let NameQuery::In(path) = names
-        && path.len() == SCHEMA_DEPTH
-    {
-        let views = NameQuery::Views(path);
-        let views: HashSet<_> = match sessions.names(&caller, &session, &views).await {
-            // Catalogs without views refuse the query.
-            Err(error) if error.code == ErrorCode::InvalidRequest => HashSet::new(),
-            views => views?.into_iter().collect(),
-        };
-        for entry in &mut found {
-            let kind = match (views.contains(entry), entry.1.is_empty()) {
-                (true, true) => "temporary view",
-                (true, false) => "view",
-                (false, _) => "table",
-            };
-            kind.clone_into(&mut entry.1);
-        }
-    }
+    let found = sessions.names(&caller, &session, &names).await?;
     let described = |(name, kind)| json!({ "name": name, "type": kind });
     Ok(Json(found.into_iter().map(described).collect()))
 }

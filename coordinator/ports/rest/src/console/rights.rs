@@ -5,7 +5,7 @@ use axum::response::Response;
 use http::Uri;
 use libra_api::RightsOfUser;
 use libra_proto::registry::{Grant, GrantChange, GrantRecord, ObjectKind, StatementRecord};
-use libra_proto::types::{JobId, Naming, RIGHTS};
+use libra_proto::types::{JobId, Naming, RIGHTS, folded_name};
 use libra_service::{ALL, GrantFilter, ListedGrant, RightsQuestion, ServiceError, parse_grants};
 use maud::{Markup, html};
 
@@ -28,13 +28,13 @@ pub(super) async fn show(uri: Uri, visit: Visit) -> Result<Response, Problem> {
     let [user, to, object] = ["user", "to", "object"].map(|name| query.text(name));
     let listing = Listing::of(&mut query);
     query.finish()?;
-    let part = object.as_ref().map(|it| it.trim().to_lowercase());
+    let part = object.as_ref().map(|it| folded_name(it.trim()));
     let matches = |grant: &Grant| {
         to.as_ref()
             .is_none_or(|to| grant.principal() == *to || grant.group().unwrap_or(&grant.to) == to)
             && part
                 .as_ref()
-                .is_none_or(|it| grant.object().to_lowercase().contains(it))
+                .is_none_or(|it| grant.folded().object().to_lowercase().contains(it))
     };
     let (mut granted, mut missing) = (
         list(&visit, user.as_deref(), false).await?,

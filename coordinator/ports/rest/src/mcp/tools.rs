@@ -8,7 +8,7 @@ use libra_proto::sql::is_query;
 use libra_proto::types::JobId;
 use libra_service::clock::now_ms;
 use libra_service::{
-    Agent, Caller, Held, LIST_TABLES, ServiceError, StatementSnapshot, unreadable,
+    Agent, Caller, Held, SHOW_METADATA, ServiceError, StatementSnapshot, unreadable,
 };
 use libra_storage::render::RenderOptions;
 use serde_json::Value;
@@ -219,7 +219,7 @@ impl Call {
             return Ok(Some(text.page(offset)));
         }
         let page = read(within("offset", bookmark.offset, &(0..=summary.row_count))?).await?;
-        if statement.record.code.starts_with(LIST_TABLES) {
+        if statement.record.code.starts_with(SHOW_METADATA) {
             summary.schema.truncate(COLUMNS_OF_TABLES);
         }
         let table =

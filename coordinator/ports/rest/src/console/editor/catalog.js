@@ -111,9 +111,11 @@ function draw() {
 }
 
 function insertName({ path, type }) {
-  // A temporary view has no schema, and Spark's own catalog is the default.
-  const skipped = path.length === COLUMN || type === TEMPORARY ? -1 : Number(path[0] === 'spark_catalog');
-  insert(path.slice(skipped).map(quoted).join('.'));
+  // A temporary view has no schema, and a sole catalog is the default.
+  const skipped = path.length === COLUMN || type === TEMPORARY ? -1 : Number(top.children.length === 1);
+  // The name of a schema is SQL already, because schemas can be nested.
+  const parts = path.map((part, index) => (index === SCHEMA - 1 && /[.`]/.test(part) ? part : quoted(part)));
+  insert(parts.slice(skipped).join('.'));
 }
 
 function toggle(node) {
