@@ -39,6 +39,7 @@ public final class CoordinatorCalls {
           call("spark-version", SparkVersion::runtimeVersion),
           call("catalog-id", () -> CatalogId.of(context())),
           call("metastore-problem", () -> MetastoreProbe.problem(context())),
+          call("catalog-problems", () -> CatalogProbe.problems(context())),
           call("cores", () -> CoreScheduler.of(context()).coresReport()),
           call("promises", () -> Promises.check(context())),
           call(

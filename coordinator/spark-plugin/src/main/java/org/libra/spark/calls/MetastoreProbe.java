@@ -4,6 +4,7 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.net.URI;
+import java.time.Duration;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
@@ -22,18 +23,13 @@ import org.libra.spark.tables.TableSettings;
  */
 final class MetastoreProbe {
   private static final int CONNECT_TIMEOUT_MS = 2_000;
-  private static final long CONNECT_EVERY_NANOS = TimeUnit.SECONDS.toNanos(2);
   private static final long REQUEST_EVERY_NANOS = TimeUnit.SECONDS.toNanos(15);
-  private static final long MAX_SILENCE_SECONDS = 30;
 
   /** How long a coordinator waits for a running check, before it gets the previous result. */
   private static final long WAIT_MS = 200;
 
-  private static FutureTask<String> check;
-  private static String lastProblem = "";
+  private static final BackgroundCheck CHECK = new BackgroundCheck(Duration.ofSeconds(2));
 
-  // These times are values of System.nanoTime.
-  private static long checkedAt;
   private static volatile long requestDueAt = System.nanoTime();
 
   private MetastoreProbe() {}
@@ -42,36 +38,12 @@ final class MetastoreProbe {
    * Returns why the metastore cannot be used: an empty text if it can, and null if this server has
    * no remote metastore. The result can be some seconds old.
    */
-  static synchronized String problem(SparkContext context) throws InterruptedException {
+  static String problem(SparkContext context) throws InterruptedException {
     if (!TableSettings.usesRemoteMetastore()) {
       return null;
     }
     String[] uris = context.hadoopConfiguration().getTrimmedStrings("hive.metastore.uris");
-    if (check == null || (check.isDone() && System.nanoTime() - checkedAt > CONNECT_EVERY_NANOS)) {
-      if (check != null) {
-        awaitResult(uris);
-      }
-      checkedAt = System.nanoTime();
-      check = new FutureTask<>(() -> run(uris));
-      Thread thread = new Thread(check, "libra-metastore-probe");
-      thread.setDaemon(true);
-      thread.start();
-    }
-    awaitResult(uris);
-    return lastProblem;
-  }
-
-  private static void awaitResult(String[] uris) throws InterruptedException {
-    String address = String.join(",", uris);
-    try {
-      lastProblem = check.get(WAIT_MS, TimeUnit.MILLISECONDS);
-    } catch (ExecutionException failed) {
-      lastProblem = address + " fails a request (" + Errors.firstLine(failed.getCause()) + ")";
-    } catch (TimeoutException running) {
-      if (System.nanoTime() - checkedAt > TimeUnit.SECONDS.toNanos(MAX_SILENCE_SECONDS)) {
-        lastProblem = address + " has not answered for more than " + MAX_SILENCE_SECONDS + " s";
-      }
-    }
+    return CHECK.problem(String.join(",", uris), () -> run(uris), WAIT_MS);
   }
 
   private static String run(String[] uris) {

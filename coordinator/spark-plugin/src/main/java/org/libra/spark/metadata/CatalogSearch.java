@@ -1,6 +1,14 @@
 package org.libra.spark.metadata;
 
 import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.libra.spark.common.Errors;
+import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -31,7 +39,7 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Finds the catalogs, schemas and tables that a {@link Listing} selects. The names of tables come
+ * Finds the catalogs, schemas and tables that a {@link Listing} selects, for all ports. The names of tables come
  * from SHOW statements, so users get only those that their rights let them see.
  */
 final class CatalogSearch {
@@ -43,9 +51,30 @@ final class CatalogSearch {
 
   private static final Pattern ALTERNATIVES = Pattern.compile("(?<!\\\\)[|]");
 
-  record Schema(String catalog, String name) {
+  /** A guard against a catalog whose namespaces never end, such as folders with a cyclic link. */
+  private static final int MAX_DEPTH = 16;
+
+  /** A namespace at any depth. */
+  record Schema(String catalog, List<String> parts) {
+    /** The place of temporary views. Its catalog and name are null. */
+    static final Schema NONE = new Schema(null, List.of());
+
+    /** Returns the name for clients that know one level of schemas, such as {@code hr.eu}. */
+    String name() {
+      return catalog == null ? null : parts.size() == 1 ? parts.get(0) : dotted();
+    }
+
+    /** Returns the name within the catalog, with backquotes where SQL needs them. */
+    String dotted() {
+      return parts.stream().map(QuotingUtils::quoteIfNeeded).collect(Collectors.joining("."));
+    }
+
     String inSql() {
-      return QuotingUtils.quoteIdentifier(catalog) + "." + QuotingUtils.quoteIdentifier(name);
+      return Stream.concat(Stream.of(catalog), parts.stream()).map(QuotingUtils::quoteIdentifier).collect(Collectors.joining("."));
+    }
+
+    String[] namespace() {
+      return parts.toArray(String[]::new);
     }
   }
 
@@ -66,8 +95,20 @@ final class CatalogSearch {
 
   CatalogSearch(SparkSession session, Listing listing) {
     this.session = session;
-    this.listing = listing;
+    this.listing = withCatalogOfSchema(listing, session);
     sessionCatalog = session.sessionState().catalog();
+  }
+
+  /** As in SQL, {@code a.b} is a nested schema only if there is no catalog {@code a}. */
+  private static Listing withCatalogOfSchema(Listing listing, SparkSession session) {
+    if (listing.catalog() != null || listing.schema() == null) {
+      return listing;
+    }
+    String[] parts = listing.schema().split("[.](?![*])", 2);
+    String first = parts[0].replace("\\", "");
+    return parts.length == 2 && Catalogs.names(session).stream().anyMatch(first::equalsIgnoreCase)
+        ? new Listing(listing.what(), parts[0], parts[1], listing.name(), listing.column(), listing.types())
+        : listing;
   }
 
   /**
@@ -106,63 +147,135 @@ final class CatalogSearch {
         .anyMatch(name::equalsIgnoreCase);
   }
 
-  List<Schema> schemas() throws AnalysisException {
-    List<Schema> schemas = new ArrayList<>();
-    for (String catalog : catalogs()) {
-      Set<String> names = new TreeSet<>();
-      try {
-        if (Catalogs.get(catalog, session) instanceof SupportsNamespaces namespaces) {
-          for (String[] name : namespaces.listNamespaces()) {
-            names.add(name[0]);
-          }
-        }
-      } catch (Exception error) {
-        if (catalog.equals(Catalogs.SESSION_CATALOG) || catalogs().size() == 1) {
-          throw error;
-        }
-        LOG.warn("Skipping the catalog {} in the listing: {}", catalog, error.toString());
-      }
-      if (catalog.equals(Catalogs.SESSION_CATALOG)) {
-        names.add(sessionCatalog.globalTempDatabase());
-      }
-      names.stream()
-          .filter(it -> matches(listing.schema(), it))
-          .forEach(it -> schemas.add(new Schema(catalog, it)));
-    }
+  /** Returns the schemas, and that of the global temporary views. */
+  List<Schema> schemas() {
+    List<Schema> schemas = storedSchemas();
+    globalTempSchema().ifPresent(schemas::add);
+    schemas.sort(Comparator.comparing(Schema::catalog).thenComparing(Schema::name));
     return schemas;
   }
 
-  List<Relation> relations() throws AnalysisException {
-    List<Relation> found = new ArrayList<>();
-    for (Schema schema : schemas()) {
-      if (!schema.catalog().equals(Catalogs.SESSION_CATALOG)) {
-        addOfOtherCatalog(schema, found);
-      } else if (schema.name().equals(sessionCatalog.globalTempDatabase())) {
-        for (String name : matching(sessionCatalog.globalTempViewManager().listViewNames("*"))) {
-          sessionCatalog
-              .getRawGlobalTempView(name)
-              .foreach(it -> found.add(relation(schema, it.tableMeta())));
-        }
-      } else {
-        List<TableIdentifier> names =
-            shown("TABLES", schema).stream()
-                .map(it -> new TableIdentifier(it, Option.apply(schema.name())))
-                .toList();
-        sessionCatalog
-            .getTablesByName(Plans.seq(names))
-            .foreach(it -> found.add(relation(schema, it)));
+  private Optional<Schema> globalTempSchema() {
+    return Optional.of(new Schema(Catalogs.SESSION_CATALOG, List.of(sessionCatalog.globalTempDatabase())))
+        .filter(it -> catalogs().contains(it.catalog()) && isSelected(it));
+  }
+
+  List<Schema> storedSchemas() {
+    List<Schema> schemas = fromEach(catalogs(), this::schemasOf);
+    schemas.removeIf(it -> !isSelected(it));
+    return schemas;
+  }
+
+  private boolean isSelected(Schema schema) {
+    return matches(listing.schema(), schema.name()) || matches(listing.schema(), String.join(".", schema.parts()));
+  }
+
+  /** Returns the schemas of a catalog at all depths, sorted by name. */
+  List<Schema> schemasOf(String catalog) throws AnalysisException {
+    List<Schema> found = new ArrayList<>();
+    if (Catalogs.get(catalog, session) instanceof SupportsNamespaces namespaces) {
+      // Each question for children is a remote call, and these catalogs have none.
+      boolean isFlat = catalog.equals(Catalogs.SESSION_CATALOG) || namespaces instanceof JDBCTableCatalog;
+      for (String[] name : namespaces.listNamespaces()) {
+        found.add(new Schema(catalog, List.of(name)));
+      }
+      for (int next = 0; next < found.size() && !isFlat; next++) {
+        found.addAll(childrenOf(found.get(next), namespaces));
       }
     }
-    for (String name : matching(sessionCatalog.getTempViewNames())) {
-      sessionCatalog
-          .getRawTempView(name)
-          .foreach(it -> found.add(relation(new Schema(null, null), it.tableMeta())));
+    return found.stream().distinct().sorted(Comparator.comparing(Schema::name)).toList();
+  }
+
+  private static List<Schema> childrenOf(Schema parent, SupportsNamespaces catalog) {
+    try {
+      // Some catalogs ignore the parent, and list their top level again.
+      return Stream.of(catalog.listNamespaces(parent.namespace()))
+          .filter(it -> it.length > parent.parts().size() && it.length <= MAX_DEPTH)
+          .map(it -> new Schema(parent.catalog(), List.of(it)))
+          .toList();
+    } catch (Exception error) {
+      // Catalogs without nested namespaces refuse the question, each in its own way.
+      LOG.debug("{} is listed without nested schemas: {}", parent.inSql(), error.toString());
+      return List.of();
     }
-    found.removeIf(
-        it ->
-            !listing.types().isEmpty()
-                && listing.types().stream().noneMatch(it.type()::equalsIgnoreCase));
+  }
+
+  private interface Lister<P, T> {
+    List<T> list(P place) throws AnalysisException;
+  }
+
+  /** Joins the lists of catalogs or schemas. Skips broken ones, and fails only if all are broken. */
+  private static <P, T> List<T> fromEach(Collection<P> places, Lister<P, T> lister) {
+    List<T> found = new ArrayList<>();
+    int failures = 0;
+    for (P place : places) {
+      try {
+        found.addAll(lister.list(place));
+      } catch (Exception | LinkageError error) {
+        if (++failures == places.size() || error instanceof InterruptedException) {
+          throw Errors.throwUnchecked(error);
+        }
+        LOG.warn("Skipping {} in the listing: {}", place, error.toString());
+      }
+    }
     return found;
+  }
+
+  /** Returns the tables and views with their comments, and the temporary views. */
+  List<Relation> relations() {
+    List<Relation> found = new ArrayList<>();
+    for (Relation it : storedRelations()) {
+      boolean isComplete = it.isView() || it.schema().catalog().equals(Catalogs.SESSION_CATALOG);
+      found.add(isComplete ? it : load(it.schema(), it.name()));
+    }
+    globalTempSchema().ifPresent(schema -> {
+      for (String name : matching(sessionCatalog.globalTempViewManager().listViewNames("*"))) {
+        sessionCatalog.getRawGlobalTempView(name).foreach(it -> found.add(relation(schema, it.tableMeta())));
+      }
+    });
+    for (String name : temporaryViews()) {
+      sessionCatalog.getRawTempView(name).foreach(it -> found.add(relation(Schema.NONE, it.tableMeta())));
+    }
+    return found.stream().filter(this::hasSelectedType).toList();
+  }
+
+  List<String> temporaryViews() {
+    return matching(sessionCatalog.getTempViewNames());
+  }
+
+  /** Returns the tables and views. Only those of Spark's own catalog have comments and columns. */
+  List<Relation> storedRelations() {
+    return fromEach(storedSchemas(), this::relationsIn).stream().filter(this::hasSelectedType).toList();
+  }
+
+  private boolean hasSelectedType(Relation relation) {
+    return listing.types().isEmpty() || listing.types().stream().anyMatch(relation.type()::equalsIgnoreCase);
+  }
+
+  private List<Relation> relationsIn(Schema schema) throws AnalysisException {
+    List<Relation> names = namesIn(schema);
+    if (!schema.catalog().equals(Catalogs.SESSION_CATALOG) || names.isEmpty()) {
+      return names;
+    }
+    // One call reads all entries. It lacks those that a replacement of Spark's catalog keeps elsewhere.
+    List<TableIdentifier> ids = names.stream().map(it -> new TableIdentifier(it.name(), Option.apply(schema.name()))).toList();
+    Map<String, Relation> entries = new HashMap<>();
+    details(schema.inSql(), () -> sessionCatalog.getTablesByName(Plans.seq(ids)))
+        .ifPresent(all -> all.foreach(it -> entries.put(it.identifier().table(), relation(schema, it))));
+    return names.stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
+  }
+
+  /** Returns the tables and views of a schema, sorted by name, without comments and columns. */
+  List<Relation> namesIn(Schema schema) throws AnalysisException {
+    Set<String> views = new TreeSet<>();
+    Set<String> names = new TreeSet<>(shown("TABLES", schema));
+    try {
+      views.addAll(shown("VIEWS", schema));
+    } catch (AnalysisException | UnsupportedOperationException hasNoViews) {
+      LOG.debug("{} is listed without views: {}", schema.inSql(), hasNoViews.toString());
+    }
+    names.addAll(views);
+    return names.stream().map(it -> new Relation(schema, it, views.contains(it), "", new StructType())).toList();
   }
 
   /** Delta keeps the columns of a table in its log, and a view of Iceberg must be analyzed. */
@@ -186,25 +299,10 @@ final class CatalogSearch {
     }
   }
 
-  private void addOfOtherCatalog(Schema schema, List<Relation> found) throws AnalysisException {
-    List<String> views;
-    try {
-      views = shown("VIEWS", schema);
-    } catch (AnalysisException hasNoViews) {
-      views = List.of();
-    }
-    views.forEach(name -> found.add(new Relation(schema, name, true, "", new StructType())));
-    for (String name : shown("TABLES", schema)) {
-      if (!views.contains(name)) {
-        found.add(load(schema, name));
-      }
-    }
-  }
-
   private Relation load(Schema schema, String name) {
     TableCatalog catalog = (TableCatalog) Catalogs.get(schema.catalog(), session);
     Optional<Table> table =
-        details(name, () -> catalog.loadTable(Identifier.of(new String[] {schema.name()}, name)));
+        details(name, () -> catalog.loadTable(Identifier.of(schema.namespace(), name)));
     return new Relation(
         schema,
         name,

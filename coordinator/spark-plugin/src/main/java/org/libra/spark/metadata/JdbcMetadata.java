@@ -4,6 +4,8 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.TreeMap;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedAttribute;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.RowFactory;
@@ -27,8 +29,8 @@ import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Answers the metadata calls of Thrift clients. Each is one statement, so every coordinator can
- * serve its rows. The columns are those of {@code java.sql.DatabaseMetaData}, in Hive's spelling.
+ * Answers the metadata calls of all ports. Each is one statement, so every coordinator can
+ * serve its rows. For Thrift and MCP, the columns are those of {@code java.sql.DatabaseMetaData}, in Hive's spelling.
  */
 public final class JdbcMetadata {
   private static final String[] START = {"SHOW", "JDBC", "METADATA"};
@@ -62,6 +64,15 @@ public final class JdbcMetadata {
                   + " FKTABLE_NAME FKCOLUMN_NAME KEQ_SEQ:int UPDATE_RULE:int DELETE_RULE:int"
                   + " FK_NAME PK_NAME DEFERRABILITY:int");
 
+  /** The lists of Flight SQL, which has no temporary views, and of the console. */
+  private static final Map<String, String> OWN_COLUMNS =
+      Map.of(
+          "stored-schemas", "CATALOG SCHEMA",
+          "stored-tables", "CATALOG SCHEMA NAME TYPE",
+          "stored-columns", "CATALOG SCHEMA NAME TYPE COLUMNS",
+          "names", "NAME TYPE",
+          "current-names", "NAME TYPE");
+
   private final SparkSession session;
   private final Listing listing;
   private final CatalogSearch search;
@@ -85,11 +96,13 @@ public final class JdbcMetadata {
   }
 
   private LogicalPlan plan() throws AnalysisException {
-    if (!COLUMNS.containsKey(listing.what())) {
+    Map<String, String> known = new TreeMap<>(COLUMNS);
+known.putAll(OWN_COLUMNS);
+    if (!known.containsKey(listing.what())) {
       throw new IllegalArgumentException(
-          "what is " + listing.what() + "; allowed: " + COLUMNS.keySet());
+          "what is " + listing.what() + "; allowed: " + known.keySet());
     }
-    for (String column : COLUMNS.get(listing.what()).split(" ")) {
+    for (String column : known.get(listing.what()).split(" ")) {
       String[] parts = (column + ":string").split(":");
       columns = columns.add(parts[0], parts[1]);
     }
@@ -111,6 +124,11 @@ public final class JdbcMetadata {
                           it.comment()));
       case "columns" -> addColumns();
       case "functions" -> addFunctions();
+      case "stored-schemas" -> search.storedSchemas().forEach(it -> add(it.catalog(), it.name()));
+      case "stored-tables" -> addStoredRelations(false);
+      case "stored-columns" -> addStoredRelations(true);
+      case "names" -> addNames();
+      case "current-names" -> addNamesIn(new Schema(session.catalog().currentCatalog(), List.of(session.sessionState().catalogManager().currentNamespace())));
       default -> {} // Spark enforces no keys.
     }
     return session.createDataFrame(rows, columns).queryExecution().analyzed();
@@ -121,7 +139,34 @@ public final class JdbcMetadata {
     rows.add(RowFactory.create(Arrays.copyOf(values, columns.size())));
   }
 
-  private void addColumns() throws AnalysisException {
+  /** The columns have the form of SHOW TABLE EXTENDED, which coordinators read without a plug-in. */
+  private void addStoredRelations(boolean withColumns) {
+    for (Relation it : search.storedRelations()) {
+      String tree = withColumns ? "Schema: " + search.columnsOf(it).treeString() : null;
+      add(it.schema().catalog(), it.schema().name(), it.name(), it.type(), tree);
+    }
+  }
+
+  /** Adds one level of the console's tree. Catalog and schema are names here, and no patterns. */
+  private void addNames() throws AnalysisException {
+    if (listing.catalog() == null) {
+      search.catalogs().forEach(it -> add(it, ""));
+    } else if (listing.schema() == null) {
+      search.schemasOf(listing.catalog()).forEach(it -> add(it.dotted(), ""));
+    } else {
+      addNamesIn(new Schema(listing.catalog(), CollectionConverters.asJava(UnresolvedAttribute.parseAttributeName(listing.schema()))));
+    }
+  }
+
+  private void addNamesIn(Schema schema) throws AnalysisException {
+    // A default catalog need not have a default schema.
+    if (!schema.parts().isEmpty()) {
+      search.namesIn(schema).forEach(it -> add(it.name(), it.isView() ? "view" : "table"));
+    }
+    search.temporaryViews().forEach(it -> add(it, "temporary view"));
+  }
+
+  private void addColumns() {
     for (Relation table : search.relations()) {
       int position = 0;
       for (StructField column : CharVarcharUtils.getRawSchema(search.columnsOf(table)).fields()) {

@@ -43,6 +43,7 @@ public final class SessionSettings {
   public static void onRequest(Object message, Metadata headers) {
     if (message instanceof ConfigRequest request
         && headers.containsKey(Protocol.DEFAULT_SETTINGS_HEADER)) {
+      OperatorSession.noteDefaults(request.getOperation().getSet().getPairsList());
       for (KeyValue pair : request.getOperation().getSet().getPairsList()) {
         DEFAULTS.add(List.of(pair.getKey(), pair.getValue()));
       }
@@ -132,7 +133,7 @@ public final class SessionSettings {
     return DEFAULTS.contains(List.of(key, value));
   }
 
-  private static boolean isOfServer(String key) {
+  static boolean isOfServer(String key) {
     return SQLConf.isStaticConfigKey(key)
         || (ConfigEntry.findEntry(key) != null && !SQLConf$.MODULE$.containsConfigKey(key));
   }
