@@ -1,0 +1,72 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeFalse;
+
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import org.apache.spark.sql.Dataset;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.compat.Reflection;
+
+/** Lists of tables and views, beside a catalog that cannot be loaded. */
+class ListsTest {
+  private static ServerWithRights server;
+  private static Session bob;
+
+  @BeforeAll
+  static void start(@TempDir Path warehouse) {
+    server = new ServerWithRights(warehouse, Map.of("spark.sql.catalog.broken", "no.such.Catalog"));
+    server.session("admin").run(
+            "CREATE SCHEMA hr",
+            "CREATE TABLE hr.pay (id INT) USING parquet",
+            "CREATE VIEW hr.names AS SELECT 1 AS id",
+            "CREATE VIEW hr.hidden AS SELECT 1 AS id");
+    server.grant("SELECT", "hr.pay", "bob");
+    server.grant("SELECT", "hr.names", "bob");
+    bob = server.session("bob");
+    bob.run("USE hr");
+  }
+
+  @AfterAll
+  static void stop() {
+    server.close();
+  }
+
+  private static String list(String fields) {
+    return bob.attempt("SHOW JDBC METADATA {" + fields.replace('\'', '"') + "}");
+  }
+
+  @Test
+  void theCatalogApiListsTheVisibleViews() {
+    assumeFalse(bob.spark().version().startsWith("4.1."), "Spark 4.1 has no listViews");
+    List<?> names = bob.as(() -> ((Dataset<?>) Reflection.callGetterChain(bob.spark().catalog(), "listViews")).select("name").collectAsList());
+    assertEquals("[[names]]", names.toString());
+  }
+
+  @Test
+  void showViewsIsFilteredInEachForm() {
+    for (String sql : List.of("SHOW VIEWS", "EXECUTE IMMEDIATE 'SHOW VIEWS'")) {
+      assertEquals("[hr,names,false]", bob.run(sql), sql);
+    }
+  }
+
+  @Test
+  void aBrokenCatalogFailsOnlyItsOwnList() {
+    assertEquals("[broken,][spark_catalog,]", list("'what': 'names'"));
+    assertEquals("[spark_catalog,hr,names,VIEW][spark_catalog,hr,pay,TABLE]", list("'what': 'stored-tables'"));
+    String error = list("'what': 'stored-tables', 'catalog': 'broken'");
+    assertTrue(error.contains("no.such.Catalog"), error);
+  }
+
+  @Test
+  void completionHasTheCurrentSchema() {
+    assertEquals("[names,view][pay,table]", list("'what': 'current-names'"));
+  }
+}
