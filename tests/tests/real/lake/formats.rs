@@ -35,6 +35,7 @@ async fn real_delta_and_iceberg_on_s3a_have_rights_policies_exact_cancels_and_re
     let mut spark = policies::with_ranger(quick_spark(&lake))?.start().await?;
     let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
     run_users("real/lake/rights.py", &node, &[&tokens, "short"]).await?;
+    run_users("real/lake/lists.py", &node, &[&tokens, "short"]).await?;
     policies::check_briefly(&node, &tokens, &["parquet", "delta", "iceberg"]).await?;
     drop(node);
     policies::check_ranger(&spark, true).await?;

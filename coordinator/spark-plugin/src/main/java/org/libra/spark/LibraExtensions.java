@@ -127,6 +127,7 @@ final class LibraExtensions {
     hooks.afterAnalysis(session -> new RecordSchemaOwner());
     hooks.afterAnalysis(FilterTableLists::new);
     hooks.beforeExecution(RightsCheck::new);
+    hooks.beforeExecution(FilterTableLists::beforeExecution);
     // After the check of rights, which must not see the policies' own tables. Before the refresh of
     // file lists and the result key, which must see them.
     ApplyPolicies.install(hooks);

@@ -23,7 +23,9 @@ class ListsTest {
   @BeforeAll
   static void start(@TempDir Path warehouse) {
     server = new ServerWithRights(warehouse, Map.of("spark.sql.catalog.broken", "no.such.Catalog"));
-    server.session("admin").run(
+    server
+        .session("admin")
+        .run(
             "CREATE SCHEMA hr",
             "CREATE TABLE hr.pay (id INT) USING parquet",
             "CREATE VIEW hr.names AS SELECT 1 AS id",
@@ -46,7 +48,12 @@ class ListsTest {
   @Test
   void theCatalogApiListsTheVisibleViews() {
     assumeFalse(bob.spark().version().startsWith("4.1."), "Spark 4.1 has no listViews");
-    List<?> names = bob.as(() -> ((Dataset<?>) Reflection.callGetterChain(bob.spark().catalog(), "listViews")).select("name").collectAsList());
+    List<?> names =
+        bob.as(
+            () ->
+                ((Dataset<?>) Reflection.callGetterChain(bob.spark().catalog(), "listViews"))
+                    .select("name")
+                    .collectAsList());
     assertEquals("[[names]]", names.toString());
   }
 
@@ -60,7 +67,9 @@ class ListsTest {
   @Test
   void aBrokenCatalogFailsOnlyItsOwnList() {
     assertEquals("[broken,][spark_catalog,]", list("'what': 'names'"));
-    assertEquals("[spark_catalog,hr,names,VIEW][spark_catalog,hr,pay,TABLE]", list("'what': 'stored-tables'"));
+    assertEquals(
+        "[spark_catalog,hr,names,VIEW][spark_catalog,hr,pay,TABLE]",
+        list("'what': 'stored-tables'"));
     String error = list("'what': 'stored-tables', 'catalog': 'broken'");
     assertTrue(error.contains("no.such.Catalog"), error);
   }

@@ -28,8 +28,10 @@ final class BackgroundCheck {
    * @param check returns or throws the problem
    * @param waitMs how long to wait for a running check, before the previous result is returned
    */
-  synchronized String problem(String subject, Callable<String> check, long waitMs) throws InterruptedException {
-    if (running == null || (running.isDone() && System.nanoTime() - startedAtNanos > interval.toNanos())) {
+  synchronized String problem(String subject, Callable<String> check, long waitMs)
+      throws InterruptedException {
+    if (running == null
+        || (running.isDone() && System.nanoTime() - startedAtNanos > interval.toNanos())) {
       if (running != null) {
         awaitResult(subject, 0);
       }

@@ -13,7 +13,9 @@ import org.libra.spark.settings.OperatorSession;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** Checks whether a catalog lists its schemas. {@link MetastoreProbe} checks Spark's own catalog. */
+/**
+ * Checks whether a catalog lists its schemas. {@link MetastoreProbe} checks Spark's own catalog.
+ */
 final class CatalogProbe {
   private static final Logger LOG = LoggerFactory.getLogger(CatalogProbe.class);
 
@@ -31,7 +33,8 @@ final class CatalogProbe {
   }
 
   /** Returns each catalog's latest problem, or an empty text. Waits for no catalog. */
-  static synchronized Map<String, String> problems(SparkContext context) throws InterruptedException {
+  static synchronized Map<String, String> problems(SparkContext context)
+      throws InterruptedException {
     Map<String, String> settings = OperatorSession.catalogSettings(context.conf());
     if (!settings.equals(probedSettings)) {
       probedSettings = settings;
@@ -62,7 +65,9 @@ final class CatalogProbe {
     } catch (Exception | LinkageError error) {
       // The message can quote the catalog's settings, which are hidden from users.
       LOG.warn("The catalog {} cannot list its schemas: {}", catalog, error.toString());
-      return "listing its schemas fails with " + error.getClass().getSimpleName() + "; Spark's log has the message";
+      return "listing its schemas fails with "
+          + error.getClass().getSimpleName()
+          + "; Spark's log has the message";
     }
   }
 }

@@ -4,17 +4,15 @@ import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Comparator;
 import java.util.HashMap;
-import java.util.Map;
-import java.util.stream.Collectors;
-import java.util.stream.Stream;
-import org.libra.spark.common.Errors;
-import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.apache.commons.io.FilenameUtils;
 import org.apache.commons.io.IOCase;
 import org.apache.spark.sql.AnalysisException;
@@ -29,8 +27,10 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.apache.spark.sql.types.StructType;
 import org.libra.spark.common.Catalogs;
+import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.protocol.Listing;
 import org.slf4j.Logger;
@@ -39,8 +39,8 @@ import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Finds the catalogs, schemas and tables that a {@link Listing} selects, for all ports. The names of tables come
- * from SHOW statements, so users get only those that their rights let them see.
+ * Finds the catalogs, schemas and tables that a {@link Listing} selects, for all ports. The names
+ * of tables come from SHOW statements, so users get only those that their rights let them see.
  */
 final class CatalogSearch {
 
@@ -70,7 +70,9 @@ final class CatalogSearch {
     }
 
     String inSql() {
-      return Stream.concat(Stream.of(catalog), parts.stream()).map(QuotingUtils::quoteIdentifier).collect(Collectors.joining("."));
+      return Stream.concat(Stream.of(catalog), parts.stream())
+          .map(QuotingUtils::quoteIdentifier)
+          .collect(Collectors.joining("."));
     }
 
     String[] namespace() {
@@ -107,7 +109,8 @@ final class CatalogSearch {
     String[] parts = listing.schema().split("[.](?![*])", 2);
     String first = parts[0].replace("\\", "");
     return parts.length == 2 && Catalogs.names(session).stream().anyMatch(first::equalsIgnoreCase)
-        ? new Listing(listing.what(), parts[0], parts[1], listing.name(), listing.column(), listing.types())
+        ? new Listing(
+            listing.what(), parts[0], parts[1], listing.name(), listing.column(), listing.types())
         : listing;
   }
 
@@ -156,7 +159,8 @@ final class CatalogSearch {
   }
 
   private Optional<Schema> globalTempSchema() {
-    return Optional.of(new Schema(Catalogs.SESSION_CATALOG, List.of(sessionCatalog.globalTempDatabase())))
+    return Optional.of(
+            new Schema(Catalogs.SESSION_CATALOG, List.of(sessionCatalog.globalTempDatabase())))
         .filter(it -> catalogs().contains(it.catalog()) && isSelected(it));
   }
 
@@ -167,7 +171,8 @@ final class CatalogSearch {
   }
 
   private boolean isSelected(Schema schema) {
-    return matches(listing.schema(), schema.name()) || matches(listing.schema(), String.join(".", schema.parts()));
+    return matches(listing.schema(), schema.name())
+        || matches(listing.schema(), String.join(".", schema.parts()));
   }
 
   /** Returns the schemas of a catalog at all depths, sorted by name. */
@@ -175,7 +180,8 @@ final class CatalogSearch {
     List<Schema> found = new ArrayList<>();
     if (Catalogs.get(catalog, session) instanceof SupportsNamespaces namespaces) {
       // Each question for children is a remote call, and these catalogs have none.
-      boolean isFlat = catalog.equals(Catalogs.SESSION_CATALOG) || namespaces instanceof JDBCTableCatalog;
+      boolean isFlat =
+          catalog.equals(Catalogs.SESSION_CATALOG) || namespaces instanceof JDBCTableCatalog;
       for (String[] name : namespaces.listNamespaces()) {
         found.add(new Schema(catalog, List.of(name)));
       }
@@ -204,7 +210,9 @@ final class CatalogSearch {
     List<T> list(P place) throws AnalysisException;
   }
 
-  /** Joins the lists of catalogs or schemas. Skips broken ones, and fails only if all are broken. */
+  /**
+   * Joins the lists of catalogs or schemas. Skips broken ones, and fails only if all are broken.
+   */
   private static <P, T> List<T> fromEach(Collection<P> places, Lister<P, T> lister) {
     List<T> found = new ArrayList<>();
     int failures = 0;
@@ -228,13 +236,20 @@ final class CatalogSearch {
       boolean isComplete = it.isView() || it.schema().catalog().equals(Catalogs.SESSION_CATALOG);
       found.add(isComplete ? it : load(it.schema(), it.name()));
     }
-    globalTempSchema().ifPresent(schema -> {
-      for (String name : matching(sessionCatalog.globalTempViewManager().listViewNames("*"))) {
-        sessionCatalog.getRawGlobalTempView(name).foreach(it -> found.add(relation(schema, it.tableMeta())));
-      }
-    });
+    globalTempSchema()
+        .ifPresent(
+            schema -> {
+              for (String name :
+                  matching(sessionCatalog.globalTempViewManager().listViewNames("*"))) {
+                sessionCatalog
+                    .getRawGlobalTempView(name)
+                    .foreach(it -> found.add(relation(schema, it.tableMeta())));
+              }
+            });
     for (String name : temporaryViews()) {
-      sessionCatalog.getRawTempView(name).foreach(it -> found.add(relation(Schema.NONE, it.tableMeta())));
+      sessionCatalog
+          .getRawTempView(name)
+          .foreach(it -> found.add(relation(Schema.NONE, it.tableMeta())));
     }
     return found.stream().filter(this::hasSelectedType).toList();
   }
@@ -245,11 +260,14 @@ final class CatalogSearch {
 
   /** Returns the tables and views. Only those of Spark's own catalog have comments and columns. */
   List<Relation> storedRelations() {
-    return fromEach(storedSchemas(), this::relationsIn).stream().filter(this::hasSelectedType).toList();
+    return fromEach(storedSchemas(), this::relationsIn).stream()
+        .filter(this::hasSelectedType)
+        .toList();
   }
 
   private boolean hasSelectedType(Relation relation) {
-    return listing.types().isEmpty() || listing.types().stream().anyMatch(relation.type()::equalsIgnoreCase);
+    return listing.types().isEmpty()
+        || listing.types().stream().anyMatch(relation.type()::equalsIgnoreCase);
   }
 
   private List<Relation> relationsIn(Schema schema) throws AnalysisException {
@@ -257,11 +275,16 @@ final class CatalogSearch {
     if (!schema.catalog().equals(Catalogs.SESSION_CATALOG) || names.isEmpty()) {
       return names;
     }
-    // One call reads all entries. It lacks those that a replacement of Spark's catalog keeps elsewhere.
-    List<TableIdentifier> ids = names.stream().map(it -> new TableIdentifier(it.name(), Option.apply(schema.name()))).toList();
+    // One call reads all entries. It lacks those that a replacement of Spark's catalog keeps
+    // elsewhere.
+    List<TableIdentifier> ids =
+        names.stream()
+            .map(it -> new TableIdentifier(it.name(), Option.apply(schema.name())))
+            .toList();
     Map<String, Relation> entries = new HashMap<>();
     details(schema.inSql(), () -> sessionCatalog.getTablesByName(Plans.seq(ids)))
-        .ifPresent(all -> all.foreach(it -> entries.put(it.identifier().table(), relation(schema, it))));
+        .ifPresent(
+            all -> all.foreach(it -> entries.put(it.identifier().table(), relation(schema, it))));
     return names.stream().map(it -> entries.getOrDefault(it.name(), it)).toList();
   }
 
@@ -275,7 +298,9 @@ final class CatalogSearch {
       LOG.debug("{} is listed without views: {}", schema.inSql(), hasNoViews.toString());
     }
     names.addAll(views);
-    return names.stream().map(it -> new Relation(schema, it, views.contains(it), "", new StructType())).toList();
+    return names.stream()
+        .map(it -> new Relation(schema, it, views.contains(it), "", new StructType()))
+        .toList();
   }
 
   /** Delta keeps the columns of a table in its log, and a view of Iceberg must be analyzed. */

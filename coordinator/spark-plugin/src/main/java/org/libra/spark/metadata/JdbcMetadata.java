@@ -5,11 +5,11 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
-import org.apache.spark.sql.catalyst.analysis.UnresolvedAttribute;
 import org.apache.spark.sql.AnalysisException;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.RowFactory;
 import org.apache.spark.sql.catalyst.FunctionIdentifier;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedAttribute;
 import org.apache.spark.sql.catalyst.expressions.ExpressionInfo;
 import org.apache.spark.sql.catalyst.parser.ParserInterface;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -29,8 +29,9 @@ import scala.Tuple2;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Answers the metadata calls of all ports. Each is one statement, so every coordinator can
- * serve its rows. For Thrift and MCP, the columns are those of {@code java.sql.DatabaseMetaData}, in Hive's spelling.
+ * Answers the metadata calls of all ports. Each is one statement, so every coordinator can serve
+ * its rows. For Thrift and MCP, the columns are those of {@code java.sql.DatabaseMetaData}, in
+ * Hive's spelling.
  */
 public final class JdbcMetadata {
   private static final String[] START = {"SHOW", "JDBC", "METADATA"};
@@ -97,7 +98,7 @@ public final class JdbcMetadata {
 
   private LogicalPlan plan() throws AnalysisException {
     Map<String, String> known = new TreeMap<>(COLUMNS);
-known.putAll(OWN_COLUMNS);
+    known.putAll(OWN_COLUMNS);
     if (!known.containsKey(listing.what())) {
       throw new IllegalArgumentException(
           "what is " + listing.what() + "; allowed: " + known.keySet());
@@ -128,7 +129,11 @@ known.putAll(OWN_COLUMNS);
       case "stored-tables" -> addStoredRelations(false);
       case "stored-columns" -> addStoredRelations(true);
       case "names" -> addNames();
-      case "current-names" -> addNamesIn(new Schema(session.catalog().currentCatalog(), List.of(session.sessionState().catalogManager().currentNamespace())));
+      case "current-names" ->
+          addNamesIn(
+              new Schema(
+                  session.catalog().currentCatalog(),
+                  List.of(session.sessionState().catalogManager().currentNamespace())));
       default -> {} // Spark enforces no keys.
     }
     return session.createDataFrame(rows, columns).queryExecution().analyzed();
@@ -139,7 +144,9 @@ known.putAll(OWN_COLUMNS);
     rows.add(RowFactory.create(Arrays.copyOf(values, columns.size())));
   }
 
-  /** The columns have the form of SHOW TABLE EXTENDED, which coordinators read without a plug-in. */
+  /**
+   * The columns have the form of SHOW TABLE EXTENDED, which coordinators read without a plug-in.
+   */
   private void addStoredRelations(boolean withColumns) {
     for (Relation it : search.storedRelations()) {
       String tree = withColumns ? "Schema: " + search.columnsOf(it).treeString() : null;
@@ -154,7 +161,11 @@ known.putAll(OWN_COLUMNS);
     } else if (listing.schema() == null) {
       search.schemasOf(listing.catalog()).forEach(it -> add(it.dotted(), ""));
     } else {
-      addNamesIn(new Schema(listing.catalog(), CollectionConverters.asJava(UnresolvedAttribute.parseAttributeName(listing.schema()))));
+      addNamesIn(
+          new Schema(
+              listing.catalog(),
+              CollectionConverters.asJava(
+                  UnresolvedAttribute.parseAttributeName(listing.schema()))));
     }
   }
 

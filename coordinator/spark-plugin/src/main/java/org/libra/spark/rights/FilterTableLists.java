@@ -37,7 +37,7 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
-    if (!Grants.current().isEnforcedFor(Caller.current()) || Caller.current().isAdmin()) {
+    if (seesAll()) {
       return plan;
     }
     if (plan instanceof ShowTables tables
@@ -56,10 +56,22 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
         && Reflection.callGetterChain(plan, "namespace") instanceof ResolvedNamespace schema) {
       return CaseClass.copy(plan, "namespace", filtered(schema));
     }
-    if (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) {
-      return filtered((RunnableCommand) plan);
-    }
     return plan;
+  }
+
+  /**
+   * Returns the rule for the commands of Spark's own catalog. It replaces them only when they run,
+   * because Spark's catalog API looks for them in the analyzed plan.
+   */
+  public static PlanRule beforeExecution(SparkSession session) {
+    return plan ->
+        (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) && !seesAll()
+            ? new FilterTableLists(session).filtered((RunnableCommand) plan)
+            : plan;
+  }
+
+  private static boolean seesAll() {
+    return !Grants.current().isEnforcedFor(Caller.current()) || Caller.current().isAdmin();
   }
 
   /**

@@ -1,17 +1,19 @@
 package org.libra.spark.settings;
 
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
-import java.util.Arrays;
-import java.util.stream.Collectors;
-import scala.Tuple2;
-import org.apache.spark.SparkConf;
 import java.util.Map;
+import java.util.stream.Collectors;
+import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.KeyValue;
 import org.apache.spark.sql.classic.SparkSession;
+import scala.Tuple2;
 
 /**
- * A session with all catalogs of the operator, for the plug-in's own look-ups. Spark's default session lacks those of the coordinators' {@code spark.config}. They are known once a coordinator has opened a session.
+ * A session with all catalogs of the operator, for the plug-in's own look-ups. Spark's default
+ * session lacks those of the coordinators' {@code spark.config}. They are known once a coordinator
+ * has opened a session.
  */
 public final class OperatorSession {
   private static final String DEFAULT_CATALOG = "spark.sql.defaultCatalog";
@@ -26,7 +28,8 @@ public final class OperatorSession {
     Map<String, String> latest = new HashMap<>();
     for (KeyValue pair : defaults) {
       String key = pair.getKey();
-      if (key.equals(DEFAULT_CATALOG) || (key.startsWith("spark.sql.catalog.") && !SessionSettings.isOfServer(key))) {
+      if (key.equals(DEFAULT_CATALOG)
+          || (key.startsWith("spark.sql.catalog.") && !SessionSettings.isOfServer(key))) {
         latest.put(key, pair.getValue());
       }
     }
@@ -60,10 +63,13 @@ public final class OperatorSession {
     return created;
   }
 
-  /** Returns the catalogs' settings without the prefix {@code spark.sql.catalog.}. Needs no session. */
+  /**
+   * Returns the catalogs' settings without the prefix {@code spark.sql.catalog.}. Needs no session.
+   */
   public static synchronized Map<String, String> catalogSettings(SparkConf ofServer) {
     SparkConf all = ofServer.clone();
     settings.forEach(all::set);
-    return Arrays.stream(all.getAllWithPrefix("spark.sql.catalog.")).collect(Collectors.toMap(Tuple2::_1, Tuple2::_2));
+    return Arrays.stream(all.getAllWithPrefix("spark.sql.catalog."))
+        .collect(Collectors.toMap(Tuple2::_1, Tuple2::_2));
   }
 }
