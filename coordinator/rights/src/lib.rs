@@ -3,9 +3,13 @@
 //!
 //! PURE: the functions get grants, users, groups and texts.
 
+mod missing;
 pub mod ranger;
 mod reasons;
 mod review;
+mod spellings;
 
+pub use missing::{GrantIndex, asks_for};
 pub use reasons::{Sources, gives};
 pub use review::{AskedGrant, Principals, Review, Reviewed};
+pub use spellings::{guess_name, spellings_to_revoke};

@@ -1,7 +1,6 @@
 //! Rights on tables: who may do what in Spark. Libra's plug-in in Spark checks them.
 
 use std::cell::LazyCell;
-use std::collections::HashMap;
 
 use futures::future::join_all;
 use libra_actors::spark::{
@@ -15,7 +14,7 @@ use libra_proto::registry::{
 };
 use libra_proto::types::{EVERYONE, GrantError, Naming, RANGER_DECIDES};
 use libra_raft::registry::Registry;
-use libra_rights::{AskedGrant, Principals, Review};
+use libra_rights::{AskedGrant, GrantIndex, Principals, Review, spellings_to_revoke};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -136,7 +135,7 @@ impl RightsService {
         let principals = self.principals();
         Ok(self.core.view(|registry| {
             let owned = owned_by(registry, caller);
-            let index = LazyCell::new(|| GrantIndex::new(registry));
+            let index = LazyCell::new(|| GrantIndex::new(grants_in_force(registry)));
             let is_visible = |grant: &Grant| {
                 caller.sees_only().is_none()
                     || grant.applies_to_user(caller.user().as_str(), caller.groups())
@@ -215,9 +214,10 @@ impl RightsService {
         }
         if change == GrantChange::Revoke {
             let pairs = grants.iter().zip(canonical);
-            canonical = pairs
-                .flat_map(|(written, it)| self.spellings_to_revoke(&written.grant, it))
-                .collect();
+            let granted: Vec<_> = self.core.view(|it| grants_in_force(it).cloned().collect());
+            let spellings =
+                pairs.flat_map(|(written, it)| spellings_to_revoke(&written.grant, it, &granted));
+            canonical = spellings.collect();
         }
         let mut outcome = self
             .review_and_commit(caller, &canonical, change, object)
@@ -497,8 +497,8 @@ impl RightsService {
             to: user.to_string(),
         };
         let (mode, is_allowed) = self.core.view(|registry| {
-            let is_allowed =
-                access.is_admin || GrantIndex::new(registry).covers(&needed, &access.groups);
+            let is_allowed = access.is_admin
+                || GrantIndex::new(grants_in_force(registry)).covers(&needed, &access.groups);
             (registry.rights_mode(), is_allowed)
         });
         if is_allowed {
@@ -628,32 +628,6 @@ fn owned_by<'a>(registry: &'a Registry, caller: &Caller) -> Vec<&'a Grant> {
             && grant.applies_to_user(caller.user().as_str(), caller.groups())
     });
     owned.collect()
-}
-
-/// The grants by object, so that thousands of missing rights can be compared with thousands of grants.
-pub(crate) struct GrantIndex<'a>(HashMap<&'a [String], Vec<&'a Grant>>);
-
-impl<'a> GrantIndex<'a> {
-    pub(crate) fn new(registry: &'a Registry) -> Self {
-        let mut by_name: HashMap<_, Vec<_>> = HashMap::new();
-
-        for grant in grants_in_force(registry) {
-            // A path has no parts that a search could use.
-            let name = if grant.kind() == ObjectKind::Path {
-                &[]
-            } else {
-                grant.name.as_slice()
-            };
-            by_name.entry(name).or_default().push(grant);
-        }
-        Self(by_name)
-    }
-
-    /// Whether a user with these groups has a right.
-    pub(crate) fn covers(&self, needed: &Grant, groups: &[String]) -> bool {
-        let above = (0..=needed.name.len()).filter_map(|parts| self.0.get(&needed.name[..parts]));
-        above.flatten().any(|grant| grant.covers(needed, groups))
-    }
 }
 
 /// How the program of a batch could get the secrets of the coordinators; `None` if it cannot.

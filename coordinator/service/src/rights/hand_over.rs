@@ -234,7 +234,7 @@ impl RightsService {
             .open(&Uuid::new_v4().to_string(), &BTreeMap::new())
             .await?;
         let (session, access) = (server.session(&incarnation), self.statement_access(caller));
-        let settings = catalog_settings(self.core.config());
+        let settings = catalog_settings(&self.core.config());
         let rows = match session.config_set_defaults(&settings).await {
             Ok(()) => {
                 session

@@ -4,10 +4,9 @@ use futures::future::join_all;
 use libra_actors::spark::{CatalogObject, GrantMessage};
 use libra_proto::registry::Grant;
 use libra_proto::types::{DEFAULT_CATALOG_KEY, SESSION_CATALOG};
-use libra_rights::AskedGrant;
+use libra_rights::guess_name;
 
 use crate::RightsService;
-use crate::auth::rights::grants_in_force;
 
 /// The result of a look-up.
 pub(crate) struct Resolved {
@@ -47,19 +46,8 @@ impl RightsService {
             return resolved;
         }
         let of_launched = spark.launch.conf.get(DEFAULT_CATALOG_KEY);
-        let guess = written.with_guessed_name(of_launched.map_or(SESSION_CATALOG, String::as_str));
-        let name = guess.object();
-        if guess != guess.folded() {
-            resolved.warning = Some(format!(
-                "No Spark server could look the name up, so Libra took it as {name}. If that catalog ignores case, \
-                 write the name in lower case."
-            ));
-        } else if written.lacks_catalog() && are_silent {
-            resolved.warning = Some(format!(
-                "No Spark server could tell its default catalog, so Libra took the name as {name}."
-            ));
-        }
-        resolved.object = guess;
+        let catalog = of_launched.map_or(SESSION_CATALOG, String::as_str);
+        (resolved.object, resolved.warning) = guess_name(&written, catalog, are_silent);
         resolved
     }
 
@@ -70,36 +58,5 @@ impl RightsService {
             return Some(self.resolve(&written).await.object);
         }
         Some(written)
-    }
-
-    /// What a revocation must name. A grant can be stored under a spelling that is not canonical: from an older release,
-    /// or from a time when no Spark server answered. It must stay revocable.
-    pub(crate) fn spellings_to_revoke(
-        &self,
-        written: &Grant,
-        canonical: AskedGrant,
-    ) -> Vec<AskedGrant> {
-        let catalog = canonical.grant.name.first().map_or("", String::as_str);
-        let written = AskedGrant {
-            grant: written.with_default_catalog(catalog),
-            ..canonical.clone()
-        };
-        let is_stored = |asked: &Grant| {
-            self.core.view(|registry| {
-                grants_in_force(registry).any(|it| {
-                    (it.kind, &it.name) == (asked.kind, &asked.name)
-                        && (written.is_part_of_all || it.right == asked.right)
-                        && (it.to.eq_ignore_ascii_case(&asked.to)
-                            || it.group() == Some(asked.to.as_str()))
-                })
-            })
-        };
-        if written == canonical || !is_stored(&written.grant) {
-            vec![canonical]
-        } else if is_stored(&canonical.grant) {
-            vec![canonical, written]
-        } else {
-            vec![written]
-        }
     }
 }

@@ -1,9 +1,9 @@
 //! Use case: which rights did a refused statement lack?
 
-use libra_proto::registry::{Grant, ObjectKind, StatementRecord};
-use libra_proto::sql::quoted;
+use libra_proto::registry::{Grant, StatementRecord};
+use libra_rights::{GrantIndex, asks_for};
 
-use crate::auth::rights::{GrantIndex, is_left_to_ranger};
+use crate::auth::rights::{grants_in_force, is_left_to_ranger};
 use crate::{Caller, RightsService};
 
 /// A right that a statement has lacked.
@@ -31,7 +31,7 @@ impl RightsService {
         };
         self.fetch_missing_rights().await;
         self.core.view(|registry| {
-            let index = GrantIndex::new(registry);
+            let index = GrantIndex::new(grants_in_force(registry));
             let grants = registry.grants().filter_map(|it| it.grant.as_ref());
             let grants = grants.filter(|it| !is_left_to_ranger(registry, it));
             let asked = grants.filter(|it| caller.sees(&it.to) && asks_for(&error.message, it));
@@ -41,48 +41,5 @@ impl RightsService {
             });
             lacked.collect()
         })
-    }
-}
-
-/// Whether a refusal has the GRANT statement for this right, as the plug-in's `RequiredRight.java` writes it.
-fn asks_for(message: &str, grant: &Grant) -> bool {
-    if !message.contains(&grant.to) {
-        return false;
-    }
-    let path = grant.name.concat();
-    let on = match grant.kind() {
-        ObjectKind::Code => String::new(),
-        ObjectKind::Path if path.contains('\'') => format!(" ON PATH {}", quoted(&path)),
-        ObjectKind::Path => format!(" ON '{path}'"),
-        _ => format!(" ON {}", grant.object()),
-    };
-    let start = format!("GRANT {}{on} TO ", grant.right().label());
-    let mut users = message
-        .split(&start)
-        .skip(1)
-        .filter_map(|rest| rest.split([';', ' ', '\n']).next());
-    users.any(|user| user.trim_matches('`') == grant.to)
-}
-
-#[cfg(test)]
-mod tests {
-    use libra_proto::types::Naming;
-
-    use super::*;
-
-    #[test]
-    fn only_the_exact_grants_of_a_refusal_count() {
-        let message = "to run: GRANT SELECT ON a.b.cd TO bob; GRANT PATH ON 's3a://in' TO `Ann`; GRANT CODE TO bob";
-        for (right, object, to, expected) in [
-            ("SELECT", "a.b.cd", "bob", true),
-            ("PATH", "s3a://in", "Ann", true),
-            ("CODE", "", "bob", true),
-            ("SELECT", "a.b.c", "bob", false),
-            ("SELECT", "a.b.cd", "bo", false),
-            ("CODE", "", "Ann", false),
-        ] {
-            let grant = Grant::parse(right, object, to, Naming::Full).unwrap();
-            assert_eq!(asks_for(message, &grant), expected, "{}", grant.text());
-        }
     }
 }

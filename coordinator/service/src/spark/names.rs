@@ -6,75 +6,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use libra_actors::spark::{Client, ClientOptions, SparkError, SparkErrorKind, SparkSession};
+use libra_actors::spark::{
+    Client, ClientOptions, NameQuery, SparkError, SparkErrorKind, SparkSession,
+};
 use libra_config::Config;
 use libra_proto::registry::StatementAccess;
-use libra_proto::sql::quoted;
-use libra_proto::types::{DEFAULT_CATALOG_KEY, SessionId, quoted_name};
+use libra_proto::types::{DEFAULT_CATALOG_KEY, SessionId};
 use libra_storage::texts;
-use serde_json::json;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::{Caller, ErrorCode, ServiceError, SessionService};
 
-/// The start of the plug-in's statement that lists catalogs and their contents. A `listing` follows: see `proto/plugin`.
-pub const SHOW_METADATA: &str = "SHOW JDBC METADATA ";
 /// Maximum number of concurrent queries for names on one node. Without this limit, queries would pile up when Spark's
 /// catalog is slow.
 pub(crate) const MAX_CONCURRENT_QUERIES: usize = 4;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of names in an answer. A longer list does not help with completion.
 const MAX_NAMES: usize = 5_000;
-
-/// The names that an editor needs.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NameQuery {
-    /// The tables and views of the current schema, and temporary views.
-    Tables,
-    /// The columns of a table. The table's name has no catalog and no schema.
-    Columns(String),
-    /// The contents of the object at this path, which starts with the catalog. A catalog contains schemas, a schema
-    /// contains tables and views, and a table contains columns. An empty path lists the catalogs. The schema is one
-    /// element, written as in SQL: `hr.eu` is a nested one.
-    In(Vec<String>),
-}
-
-impl NameQuery {
-    /// The statement for the plug-in. `None` for columns.
-    fn to_listing(&self) -> Option<String> {
-        let listing = match self {
-            Self::Tables => json!({"what": "current-names"}),
-            Self::In(path) if path.len() <= 2 => {
-                json!({"what": "names", "catalog": path.first(), "schema": path.get(1)})
-            }
-            Self::In(_) | Self::Columns(_) => return None,
-        };
-        Some(format!("{SHOW_METADATA}{listing}"))
-    }
-
-    /// Returns Spark's own statement, and the positions of two result columns: the name, and its details.
-    fn to_sql(&self) -> (String, [usize; 2]) {
-        match self {
-            Self::Tables => ("SHOW TABLES".to_owned(), [1, 0]),
-            Self::Columns(table) => (format!("DESCRIBE TABLE {}", quoted(table)), [0, 1]),
-            Self::In(path) => match path.len() {
-                0 => ("SHOW CATALOGS".to_owned(), [0, 1]),
-                1 => (format!("SHOW SCHEMAS IN {}", dotted(path)), [0, 1]),
-                2 => (format!("SHOW TABLES IN {}", dotted(path)), [1, 0]),
-                _ => (format!("DESCRIBE TABLE {}", dotted(path)), [0, 1]),
-            },
-        }
-    }
-}
-
-fn dotted(path: &[String]) -> String {
-    let parts = path.iter().enumerate().map(|(level, part)| match level {
-        1 => quoted_name(part),
-        _ => quoted(part),
-    });
-    parts.collect::<Vec<_>>().join(".")
-}
 
 impl SessionService {
     /// Returns names that a session sees. If the session does not exist yet, returns the names that a new session would
@@ -123,7 +72,7 @@ impl SessionService {
             None => {
                 query_names_in_new_session(
                     &client,
-                    &catalog_settings(self.core.config()),
+                    &catalog_settings(&self.core.config()),
                     user,
                     names,
                 )
@@ -173,11 +122,8 @@ async fn query_names(
         }
     }
     let mut found = show(session, user, names.to_sql()).await?;
-    if let NameQuery::In(path) = names
-        && path.len() == 2
-    {
-        let views = format!("SHOW VIEWS IN {}", dotted(path));
-        let views: BTreeSet<_> = match show(session, user, (views, [1, 0])).await {
+    if let Some(views) = names.views_sql() {
+        let views: BTreeSet<_> = match show(session, user, views).await {
             // Catalogs without views refuse the query.
             Err(error) if error.kind == SparkErrorKind::Statement => BTreeSet::new(),
             views => views?.into_iter().collect(),

@@ -7,17 +7,13 @@ import json
 import sys
 from urllib.parse import quote
 
-from libra_kit import DENIED, fails, request, run_cases, wait_until
+from libra_kit import DENIED, equal, fails, request, run_cases, wait_until
 from libra_kit.users import REST, api, call, flight_connection, rest, shell, tool
 
 IS_SHORT = "short" in sys.argv[5:]
 CATALOGS = ["ice", "spark_catalog"] if IS_SHORT else ["dead", "deep", "ice", "spark_catalog"]
 VISIBLE = [("ice", "listed.eu", "names", "VIEW"), ("ice", "listed.eu", "pay", "TABLE")]
 admin, bob = rest("admin"), rest("bob")
-
-
-def same(found, expected):
-    assert found == expected, f"{found} is not {expected}"
 
 
 def tree(*path):
@@ -36,28 +32,28 @@ def create_objects():
 
 
 def the_console():
-    same([name for name, _ in tree()], CATALOGS)
-    same([name for name, _ in tree("ice") if name.startswith("listed")], ["listed", "listed.eu"])
-    same(tree("ice", "listed.eu"), [("names", "view"), ("pay", "table")])
+    equal([name for name, _ in tree()], CATALOGS)
+    equal([name for name, _ in tree("ice") if name.startswith("listed")], ["listed", "listed.eu"])
+    equal(tree("ice", "listed.eu"), [("names", "view"), ("pay", "table")])
     for name in ["pay", "names"]:
-        same(tree("ice", "listed.eu", name), [("id", "int")])
+        equal(tree("ice", "listed.eu", name), [("id", "int")])
 
 
 def flight_sql():
     with flight_connection("bob") as connection:
         catalogs = connection.adbc_get_objects(db_schema_filter="listed%").read_all().to_pylist()
-    same(sorted(it["catalog_name"] for it in catalogs), CATALOGS)
+    equal(sorted(it["catalog_name"] for it in catalogs), CATALOGS)
     found = []
     for catalog in catalogs:
         for schema in catalog["catalog_db_schemas"]:
             for table in schema["db_schema_tables"]:
                 found.append((catalog["catalog_name"], schema["db_schema_name"], table["table_name"], table["table_type"]))
-                same([it["column_name"] for it in table["table_columns"]], ["id"])
-    same(sorted(found), VISIBLE)
+                equal([it["column_name"] for it in table["table_columns"]], ["id"])
+    equal(sorted(found), VISIBLE)
 
 
 def the_statement_of_thrift():
-    same([row[:4] for row in bob('SHOW JDBC METADATA {"what": "tables", "schema": "listed%"}')], VISIBLE)
+    equal([row[:4] for row in bob('SHOW JDBC METADATA {"what": "tables", "schema": "listed%"}')], VISIBLE)
 
 
 def mcp_beside_deltas_parser():
@@ -75,10 +71,10 @@ def the_command_line_uses_the_default_catalog_and_keeps_the_case():
         admin(f"CREATE TABLE hr.{table} (id INT) USING iceberg")
     printed = shell("libra admin rights grant SELECT hr.Bonus --to bob 2>&1")
     assert "Spark" not in printed, printed
-    same([it["object"] for it in call("bob", "GET", "rights?object=deep.hr.Bonus")["grants"]], ["deep.hr.`Bonus`"])
-    same(tree("deep", "hr"), [("Bonus", "table")])
+    equal([it["object"] for it in call("bob", "GET", "rights?object=deep.hr.Bonus")["grants"]], ["deep.hr.`Bonus`"])
+    equal(tree("deep", "hr"), [("Bonus", "table")])
     shell("libra admin rights revoke SELECT hr.Bonus --from bob")
-    same(tree("deep", "hr"), [])
+    equal(tree("deep", "hr"), [])
 
 
 def a_dead_catalog_is_reported_and_stops_nothing():
@@ -89,7 +85,7 @@ def a_dead_catalog_is_reported_and_stops_nothing():
     assert "catalog dead" in finding, finding
     fails(lambda: request("GET", f"{REST}/actuator/health"), "DOWN")
     request("GET", f"{REST}/actuator/health/readiness").close()
-    same(bob("SELECT count(*) FROM ice.listed.eu.pay"), [(0,)])
+    equal(bob("SELECT count(*) FROM ice.listed.eu.pay"), [(0,)])
 
 
 CASES = [create_objects, the_console, flight_sql, the_statement_of_thrift, mcp_beside_deltas_parser]
