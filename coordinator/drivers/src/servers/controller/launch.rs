@@ -13,6 +13,8 @@ use super::attempt::Attempt;
 
 /// Tells the plug-in that sessions of many users share the server.
 const SHARED_SERVER: &str = "spark.libra.sharedServer";
+/// Tells the plug-in which settings of the server are a session's choice, and not the operator's.
+const SETTINGS_OF_SESSION: &str = "spark.libra.settingsOfSession";
 const JAVA_OPTIONS: &str = "spark.driver.extraJavaOptions";
 /// Java options of every driver:
 /// - `--add-opens`: spark-submit sets these options only for drivers on its own machine. Without `java.nio` and
@@ -77,6 +79,9 @@ impl Controller {
 fn server_conf(config: &Config, name: String, mut own: Conf, is_shared: bool) -> Conf {
     if is_shared {
         own.insert(SHARED_SERVER.to_owned(), "true".to_owned());
+    } else if !own.is_empty() {
+        let keys = Vec::from_iter(own.keys().cloned()).join(",");
+        own.insert(SETTINGS_OF_SESSION.to_owned(), keys);
     }
     own.entry("spark.app.name".to_owned()).or_insert(name);
     let spark = &config.spark;
@@ -110,6 +115,13 @@ fn server_conf(config: &Config, name: String, mut own: Conf, is_shared: bool) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_session_cannot_pass_its_settings_off_as_the_operators() {
+        let own = ["spark.a", SETTINGS_OF_SESSION].map(|key| (key.to_owned(), "1".to_owned()));
+        let conf = server_conf(&Config::default(), String::new(), own.into(), false);
+        assert!(conf[SETTINGS_OF_SESSION].starts_with("spark.a,"));
+    }
 
     #[test]
     #[rustfmt::skip]

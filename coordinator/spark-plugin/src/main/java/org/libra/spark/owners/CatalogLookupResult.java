@@ -22,6 +22,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.settings.OperatorSession;
 
 /**
  * Says whether the table, schema or catalog in a grant exists, and who owns it. Libra stores only
@@ -80,7 +81,7 @@ public record CatalogLookupResult(boolean exists, List<Grants.Grant> owners, Lis
    * they apply a grant from the REST API or the CLI.
    */
   public static GrantMessages.ObjectInfo lookUpObjectOf(GrantMessages.Grant grant) {
-    SparkSession session = SparkSession.getDefaultSession().get();
+    SparkSession session = OperatorSession.get();
     return session
         .withActive(() -> lookUp(resolve(Securable.of(grant), session), session))
         .toMessage();

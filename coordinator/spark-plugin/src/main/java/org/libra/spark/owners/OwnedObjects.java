@@ -23,6 +23,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.protocol.GrantMessages;
+import org.libra.spark.settings.OperatorSession;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Finds the schemas, tables and views of one owner. No catalog has an index, so it reads all. */
@@ -53,7 +54,7 @@ public final class OwnedObjects {
 
   /** Answers a coordinator. */
   public static GrantMessages.Owned reportFor(String user) {
-    SparkSession session = SparkSession.getDefaultSession().get();
+    SparkSession session = OperatorSession.get();
     OwnedObjects owned = session.withActive(() -> new OwnedObjects(user, session));
     return new GrantMessages.Owned(
         owned.asGrants().stream().map(Grants.Grant::toMessage).toList(), owned.problems);
@@ -61,7 +62,7 @@ public final class OwnedObjects {
 
   /** Returns the names of all views by owner. Catalogs that cannot be read are left out. */
   public static Map<String, Set<String>> viewsByOwner() {
-    SparkSession session = SparkSession.getDefaultSession().get();
+    SparkSession session = OperatorSession.get();
     return session.withActive(() -> new OwnedObjects("", session)).viewsByOwner;
   }
 
