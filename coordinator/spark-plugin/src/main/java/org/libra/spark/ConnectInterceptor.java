@@ -8,6 +8,7 @@ import org.apache.spark.SparkConf;
 import org.apache.spark.SparkContext;
 import org.apache.spark.SparkContext$;
 import org.apache.spark.SparkEnv;
+import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.connect.proto.InterruptRequest;
 import org.apache.spark.sql.internal.SQLConf;
@@ -25,6 +26,7 @@ import org.libra.spark.grants.RequestContext;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.pipelines.PipelineRuns;
 import org.libra.spark.policies.RedactingServerCall;
+import org.libra.spark.policies.StableSettings;
 import org.libra.spark.protocol.Protocol;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.session.ClearOwnCache;
@@ -140,6 +142,7 @@ final class ConnectInterceptor implements ServerInterceptor {
         new IgnoreCommitProtocolSetting.WarningServerCall<>(redactingCall);
     return new SimpleForwardingServerCallListener<Q>(next.startCall(notingCall, headers)) {
       private ExecutePlanRequest execution;
+      private ConfigRequest config;
       private RunningStreams.Stream stream;
       private Caller caller = Caller.of(user, headers);
       private boolean isRefused;
@@ -165,6 +168,8 @@ final class ConnectInterceptor implements ServerInterceptor {
         message = notingCall.withoutIgnoredSettings(message);
         if (message instanceof ExecutePlanRequest request) {
           execution = request;
+        } else if (message instanceof ConfigRequest request) {
+          config = request;
         } else if (message instanceof InterruptRequest request
             && !cancel(request, cancelJobs, user != null)) {
           // Spark must answer the request but not interrupt a thread, so give it a dummy id.
@@ -211,7 +216,12 @@ final class ConnectInterceptor implements ServerInterceptor {
         if (execution != null) {
           PipelineRuns.onRequest(execution, context);
         }
-        context.serve(super::onHalfClose);
+        context.serve(
+            () -> {
+              if (config == null || !StableSettings.failCallIfInUse(call, config)) {
+                super.onHalfClose();
+              }
+            });
       }
 
       private RequestContext createContext() {

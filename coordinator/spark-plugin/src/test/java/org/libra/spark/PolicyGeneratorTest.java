@@ -113,6 +113,10 @@ class PolicyGeneratorTest {
           new Ddl("pay", "region", "usr STRING, region", NOTHING),
           new Ddl("pay", "region", "`current_user` STRING, region", "current_user "));
 
+  /** With other values of these, each query fails, or Spark logs each step of each plan. */
+  private static final String USELESS_SETTINGS =
+      "(?i).*(log.?level|defaultCatalog|extendedExplainProviders|analyzer.maxIterations)";
+
   /** These never cause a refusal. */
   private static final List<Change> USUAL_SETTINGS =
       List.of(
@@ -177,8 +181,7 @@ class PolicyGeneratorTest {
           create(table, COLUMNS.get(table));
         });
     SQLConf$.MODULE$.getConfigEntries().stream()
-        // Some settings make Spark log each step of each plan.
-        .filter(it -> !SQLConf.isStaticConfigKey(it.key()) && !it.key().matches("(?i).*log.?level"))
+        .filter(it -> !SQLConf.isStaticConfigKey(it.key()) && !it.key().matches(USELESS_SETTINGS))
         .sorted(Comparator.comparing(ConfigEntry::key))
         .forEach(it -> allSettings.addAll(ReaderSettingsTest.changesOf(it)));
     allSettings.removeIf(

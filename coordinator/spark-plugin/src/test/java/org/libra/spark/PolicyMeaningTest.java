@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.SparkSessionExtensions;
@@ -177,6 +178,27 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
+  void aSettingCannotChangeBetweenTheCheckAndTheExecution() {
+    filter("to_json(st) <> '{}'");
+    String set = "SET spark.sql.jsonGenerator.ignoreNullFields = false";
+    String rows =
+        bob.as(
+            () -> {
+              var query = bob.spark().sql(IDS);
+              query.queryExecution().normalized();
+              CompletableFuture.runAsync(
+                      () -> {
+                        bob.run("SET spark.sql.shuffle.partitions = 2");
+                        assertDenied(bob.attempt(set), "at the same time");
+                      })
+                  .join();
+              return query.collectAsList().toString();
+            });
+    assertEquals("[[1]]", rows);
+    bob.run(set);
+  }
+
+  @Test
   void aCacheEntryDoesNotKeepASettingAfterItsReset() {
     filter("CAST(st AS STRING) <> '{null}'");
     String key = "spark.sql.legacy.castComplexTypesToString.enabled";
@@ -278,6 +300,10 @@ class PolicyMeaningTest extends PolicyFixture {
     eve.run("GRANT SELECT ON acl TO alice");
     assertEquals("[1]", bob.run(IDS));
     assertHas(eve.run("REVOKE SELECT ON acl FROM alice"), warning);
+    eve.run(
+        "CREATE TABLE own (region STRING) USING parquet",
+        "CREATE POLICY e ON own ROW FILTER (" + MAPPED + ")");
+    assertHas(session("admin").run("REASSIGN OWNED BY eve TO ben"), "Warning: The policy e on");
   }
 
   @Test

@@ -23,8 +23,13 @@ final class PolicyReports {
   /** Must be below the coordinator's request timeout of 3 s. */
   private static final long WAIT_MS = 1_500;
 
+  /** How long a late result waits for the next call. */
+  private static final long MAX_AGE_NANOS = TimeUnit.MINUTES.toNanos(2);
+
   /** The check whose result nobody has got yet. It loads each protected table, which takes time. */
   private static FutureTask<List<PromiseReport>> pending;
+
+  private static long askedAt;
 
   private PolicyReports() {}
 
@@ -34,7 +39,7 @@ final class PolicyReports {
       pending = null;
       return List.of();
     }
-    if (pending == null) {
+    if (pending == null || (pending.isDone() && System.nanoTime() - askedAt > MAX_AGE_NANOS)) {
       pending = new FutureTask<>(PolicyReports::checkAll);
       RequestContext context = new RequestContext(Caller.ANONYMOUS, null, Map.of());
       Runnable check = pending;
@@ -42,6 +47,7 @@ final class PolicyReports {
       thread.setDaemon(true);
       thread.start();
     }
+    askedAt = System.nanoTime();
     try {
       List<PromiseReport> reports = pending.get(WAIT_MS, TimeUnit.MILLISECONDS);
       pending = null;

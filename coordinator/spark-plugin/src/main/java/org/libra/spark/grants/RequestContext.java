@@ -117,7 +117,8 @@ public final class RequestContext {
     OWNER.set(this);
   }
 
-  private boolean hasLiveThread() {
+  /** Returns whether the request is still running. */
+  public boolean hasLiveThread() {
     synchronized (threads) {
       return threads.stream().anyMatch(Thread::isAlive);
     }

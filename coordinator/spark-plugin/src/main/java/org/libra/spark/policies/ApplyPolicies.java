@@ -53,6 +53,7 @@ public record ApplyPolicies(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
+    StableSettings.beforePlan(plan, session);
     Grants grants = Grants.current();
     Caller caller = Caller.current();
     boolean hasUser = !caller.name().isEmpty();

@@ -50,6 +50,7 @@ final class ReaderSettings {
 
   /** The sections of the resource: when a setting is harmless. */
   private enum Harmless {
+    UNLISTED,
     NEVER,
     WITHOUT_TIMES,
     WITHOUT_NESTED_VALUES,
@@ -62,35 +63,48 @@ final class ReaderSettings {
 
   private ReaderSettings() {}
 
-  /** Returns the keys that the session must reset before it may read these rows. */
+  /**
+   * Returns the keys that the session must reset before it may read these rows. No other request
+   * can then change the answer, until this one ends.
+   */
   static List<String> thatAffect(VisibleRows rows, SparkSession session) {
-    SQLConf ofReader = session.sessionState().conf();
-    SQLConf ofServer = PolicyExpressions.cleanSession().sessionState().conf();
     List<Expression> parts = rows.expressionParts();
-    Set<String> keys = new TreeSet<>(CollectionConverters.asJava(ofReader.getAllConfs()).keySet());
+    List<LogicalPlan> nodes = Plans.allNodes(rows.plan());
+    boolean usesZone =
+        parts.stream().anyMatch(CurrentTime.class::isInstance)
+            || nodes.stream().anyMatch(ReaderSettings::parsesTimestamps)
+            // Spark writes a timestamp as text into the condition that it sends to a database.
+            || (nodes.stream().anyMatch(ReaderSettings::isJdbc)
+                && hasType(parts, TimestampType.class::isInstance));
+    Predicate<String> matters = key -> key.equals(TIME_ZONE) ? usesZone : !isHarmless(key, parts);
+    StableSettings.beforeRead(session, matters);
+
+    Map<String, String> ofReader =
+        CollectionConverters.asJava(session.sessionState().conf().getAllConfs());
+    Set<String> keys = new TreeSet<>(ofReader.keySet());
     // A client can also unset a key of the server, and so get Spark's default.
-    keys.addAll(CollectionConverters.asJava(ofServer.getAllConfs()).keySet());
-    keys.removeIf(
-        key ->
-            isHarmless(key, parts)
-                || valueOf(key, ofReader).equalsIgnoreCase(valueOf(key, ofServer))
-                || SessionSettings.isDefaultOfCoordinator(key, valueOf(key, ofReader)));
-    if (!ofReader.sessionLocalTimeZone().equals(ofServer.sessionLocalTimeZone())
-        && (parts.stream().anyMatch(CurrentTime.class::isInstance)
-            || Plans.allNodes(rows.plan()).stream()
-                .anyMatch(it -> parsesTimestamps(it, ofReader)))) {
-      keys.add(TIME_ZONE);
-    }
+    keys.addAll(CollectionConverters.asJava(ofServer().getAllConfs()).keySet());
+    keys.removeIf(key -> !matters.test(key) || isValueOfOperator(key, ofReader.get(key)));
     return List.copyOf(keys);
   }
 
-  private static String valueOf(String key, SQLConf settings) {
+  /** Returns whether the server or the coordinators have this value. Null means Spark's default. */
+  static boolean isValueOfOperator(String key, String value) {
     ConfigEntry<?> entry = SQLConf$.MODULE$.getConfigEntry(key);
-    return settings.settings().getOrDefault(key, entry == null ? "" : entry.defaultValueString());
+    String ofSpark = entry == null ? "" : entry.defaultValueString();
+    String effective = value == null ? ofSpark : value;
+    // A scan must have the time zone in which the policy's literals were read.
+    return effective.equalsIgnoreCase(ofServer().settings().getOrDefault(key, ofSpark))
+        || (!key.equals(TIME_ZONE) && SessionSettings.isDefaultOfCoordinator(key, effective));
+  }
+
+  private static SQLConf ofServer() {
+    return PolicyExpressions.cleanSession().sessionState().conf();
   }
 
   private static boolean isHarmless(String key, List<Expression> parts) {
     return switch (BY_KEY.computeIfAbsent(key, ReaderSettings::judge)) {
+      case UNLISTED -> !isOfSparkOrDelta(key);
       case NEVER -> false;
       case WITHOUT_TIMES ->
           !hasType(parts, it -> it.existsRecursively(DatetimeType.class::isInstance));
@@ -120,16 +134,17 @@ final class ReaderSettings {
         .filter(it -> it.getKey().matcher(key).matches())
         .map(Map.Entry::getValue)
         .findFirst()
-        .orElse(
-            key.startsWith("spark.sql.")
-                    && SQLConf$.MODULE$.containsConfigKey(key)
-                    && !SQLConf.isStaticConfigKey(key)
-                ? Harmless.NEVER
-                : Harmless.ALWAYS);
+        .orElse(Harmless.UNLISTED);
   }
 
-  /** Returns whether a scan converts timestamps from or to text, with the session's time zone. */
-  private static boolean parsesTimestamps(LogicalPlan node, SQLConf settings) {
+  private static boolean isOfSparkOrDelta(String key) {
+    return (key.startsWith("spark.sql.") || key.startsWith("spark.databricks."))
+        && SQLConf$.MODULE$.containsConfigKey(key)
+        && !SQLConf.isStaticConfigKey(key);
+  }
+
+  /** Returns whether a scan parses timestamps, with the session's time zone. */
+  private static boolean parsesTimestamps(LogicalPlan node) {
     List<StructField> parsed = new ArrayList<>();
     if (node instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
       parsed.addAll(List.of(files.dataSchema().fields()));
@@ -138,8 +153,7 @@ final class ReaderSettings {
               !(files.fileFormat() instanceof TextBasedFileFormat)
                   && column.getExistenceDefaultValue().isEmpty());
       parsed.addAll(List.of(files.partitionSchema().fields()));
-    } else if (node instanceof HiveTableRelation
-        || (isJdbc(node) && settings.datetimeJava8ApiEnabled())) {
+    } else if (node instanceof HiveTableRelation) {
       parsed.addAll(List.of(node.schema().fields()));
     }
     return parsed.stream()
