@@ -30,6 +30,7 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.CommandExecutionMode;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.DataType;
+import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.Plans;
@@ -42,6 +43,7 @@ import org.libra.spark.grants.Securable;
 import org.libra.spark.rights.RequiredRights;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.rights.TableUses;
+import org.libra.spark.settings.OperatorSession;
 import scala.Option;
 import scala.collection.immutable.Seq;
 
@@ -57,12 +59,21 @@ final class PolicyExpressions {
 
   private static SparkSession cleanSession;
 
+  /** The session whose catalogs the clean one has. */
+  private static SparkSession ofOperator;
+
   private PolicyExpressions() {}
 
   static synchronized SparkSession cleanSession() {
-    SparkSession first = SparkSession.getDefaultSession().get();
-    if (cleanSession == null || cleanSession.sparkContext() != first.sparkContext()) {
-      cleanSession = first.newSession();
+    SparkSession present = OperatorSession.get();
+    if (ofOperator != present) {
+      cleanSession = OperatorSession.create();
+      // Only the server's own default catalog completes the names in a policy.
+      String key = SQLConf.DEFAULT_CATALOG().key();
+      cleanSession
+          .conf()
+          .set(key, present.sparkContext().conf().get(key, Catalogs.SESSION_CATALOG));
+      ofOperator = present;
     }
     return cleanSession;
   }
