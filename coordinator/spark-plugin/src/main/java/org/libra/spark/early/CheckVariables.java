@@ -15,6 +15,7 @@ import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.settings.Environment;
+import org.libra.spark.settings.HideCatalogSettings;
 import scala.Option;
 
 /**
@@ -67,7 +68,16 @@ public final class CheckVariables {
   private static List<RequiredRight> missing(String text, Caller caller) {
     List<RequiredRight> missing = new ArrayList<>();
     ConfigProvider settings =
-        key -> Option.apply(SQLConf.get().getConfString(key, null)).orElse(() -> Option.apply(""));
+        key -> {
+          if (HideCatalogSettings.isHidden(key) && !caller.isAdmin()) {
+            missing.add(
+                RequiredRight.ofAdministrator(
+                    caller, "use an option of a catalog (spark.sql.catalog.*.*) as a variable"));
+            return Option.apply("");
+          }
+          return Option.apply(SQLConf.get().getConfString(key, null))
+              .orElse(() -> Option.apply(""));
+        };
     ConfigReader reader = new ConfigReader(settings);
     PREFIXES_OF_SETTINGS.forEach(prefix -> reader.bind(prefix, settings));
     for (String prefix : List.of("env", "system")) {

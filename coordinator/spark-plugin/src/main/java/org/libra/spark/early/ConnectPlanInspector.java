@@ -9,6 +9,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.function.Supplier;
+import org.apache.spark.connect.proto.ClearCache;
 import org.apache.spark.connect.proto.Command;
 import org.apache.spark.connect.proto.DropGlobalTempView;
 import org.apache.spark.connect.proto.ExecutorResourceRequest;
@@ -120,6 +121,9 @@ public final class ConnectPlanInspector {
         Locations.ofServer()
             .resolve(path)
             .forEach(folder -> needs.add(new RequiredRight(caller, Right.PATH, folder)));
+      } else if (message instanceof ClearCache) {
+        // As a whole request it has become SQL, which leaves the entries of other users.
+        needs.add(RequiredRight.ofAdministrator(caller, "use clearCache inside another plan"));
       } else if (message instanceof DropGlobalTempView drop) {
         SparkSession server = SparkSession.getDefaultSession().get();
         needs.addAll(GlobalTempViews.toChange(drop.getViewName(), caller, server));
