@@ -405,7 +405,7 @@ abstract class CatalogConformance {
   @MethodSource("all")
   void listsShowOnlyUsableTables(Subject catalog) {
     use(catalog);
-    assertTrue(run("analyst", "SHOW TABLES IN $c.hr").contains("[hr,pay,false]"));
+    assertTrue(run("analyst", "SHOW TABLES IN $c.hr").contains(",pay,false]"));
     assertEquals("", run("stranger", "SHOW TABLES IN $c.hr"));
     if (catalog.hasViews()) {
       run("alice", "CREATE VIEW $c.hr.listed AS SELECT 1 AS n");
@@ -458,7 +458,7 @@ abstract class CatalogConformance {
   }
 
   private List<String> name(String inCatalog) {
-    return List.of((subject.name() + "." + inCatalog).split("\\."));
+    return List.of(sql("$c." + inCatalog).split("\\."));
   }
 
   Session session(String user) {
@@ -466,7 +466,11 @@ abstract class CatalogConformance {
   }
 
   private String sql(String text) {
-    return text.replace("$c", subject.name()).replace("$using", subject.using());
+    // Delta refuses a new table in the stand-in if Spark's own catalog has one of that name.
+    String schema = subject.name().equals("unity") ? "people" : "hr";
+    return text.replaceAll("\\bhr\\b", schema)
+        .replace("$c", subject.name())
+        .replace("$using", subject.using());
   }
 
   private String attempt(String user, String statement) {
