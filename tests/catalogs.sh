@@ -21,7 +21,7 @@ for artifact in org.apache.iceberg:iceberg-{open-api:1.11.0:jar:test-fixtures,co
   fixture+="$("$here/jar.sh" "$artifact"):"
 done
 nessie="$("$here/jar.sh" org.projectnessie.nessie:nessie-quarkus:0.99.0:jar:runner)"
-driver="$("$here/jar.sh" org.postgresql:postgresql:42.7.7)"
+clients="$("$here/jar.sh" org.postgresql:postgresql:42.7.7):$("$here/jar.sh" org.apache.iceberg:iceberg-aws-bundle:1.12.0)"
 programs="$cache/catalog-servers/bin"
 
 if [[ -z "${LIBRA_TEST_CATALOG_SERVERS:-}" ]]; then
@@ -73,4 +73,4 @@ trees=http://127.0.0.1:19120/api/v2/trees
 main="$(curl -fsS --noproxy '*' "$trees/main" | python3 -c 'import json, sys; print(json.dumps(json.load(sys.stdin)["reference"]))')"
 curl -fsS --noproxy '*' "$trees?name=other&type=BRANCH" -H 'Content-Type: application/json' -d "$main" >/dev/null
 popd >/dev/null
-SPARK_LOCAL_IP=127.0.0.1 LIBRA_TEST_LAKE="$LIBRA_TEST_LAKE:$driver" "$@"
+SPARK_LOCAL_IP=127.0.0.1 LIBRA_TEST_LAKE="$clients:$LIBRA_TEST_LAKE" "$@"

@@ -27,7 +27,6 @@ import org.libra.spark.owners.RecordUserInTableFormats;
 import org.libra.spark.policies.ApplyPolicies;
 import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CheckProcedureRights;
-import org.libra.spark.rights.CheckReaderOptions;
 import org.libra.spark.rights.CheckTableFormatRights;
 import org.libra.spark.rights.FilterTableLists;
 import org.libra.spark.rights.RightsCheck;
@@ -123,7 +122,7 @@ final class LibraExtensions {
         OperationTracker::recordStream);
     hooks.beforeAnalysis(CheckProcedureRights::new);
     hooks.beforeAnalysis(CheckTableFormatRights::new);
-    hooks.beforeAnalysis(CheckReaderOptions::new);
+
     hooks.afterAnalysis(session -> new RecordSchemaOwner());
     hooks.afterAnalysis(FilterTableLists::new);
     hooks.beforeExecution(RightsCheck::new);

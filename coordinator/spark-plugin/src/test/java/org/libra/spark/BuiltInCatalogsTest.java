@@ -1,5 +1,7 @@
 package org.libra.spark;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
 import io.unitycatalog.spark.UCSingleCatalog;
 import java.nio.file.Path;
 import java.util.List;
@@ -45,11 +47,34 @@ class BuiltInCatalogsTest extends CatalogConformance {
   @Test
   void tableThatNamesNoCatalogIsNotTakenForOneOfTheMetastore() {
     String table = "$c.hr." + UCSingleCatalog.WITHOUT_CATALOG;
-    use(all().get(0));
+    use(subjects.get(0));
     run("bob", "CREATE TABLE " + table + " (id INT) $using");
-    use(all().get(3));
+    use(subjects.get(3));
     run("admin", "CREATE TABLE " + table + " (id INT) $using");
     fails("bob", "SELECT * FROM " + table, "GRANT SELECT ON CATALOG unknown");
     run("analyst", "SELECT * FROM " + table);
+  }
+
+  @Test
+  void optionsOfJdbcTableInMetastoreAreCheckedInViewsToo() {
+    use(subjects.get(1));
+    run("admin", "CREATE TABLE $c.hr.empty (id INT, salary INT)");
+    use(subjects.get(0));
+    run(
+        "admin",
+        "CREATE TABLE $c.hr.remote USING jdbc OPTIONS (url 'jdbc:derby:memory:conformance', dbtable"
+            + " '\"hr\".\"empty\"')",
+        "GRANT SELECT ON $c.hr.remote TO bob");
+    String other = " WITH ('dbtable' = '\"hr\".\"pay\"')";
+    run(
+        "bob",
+        "CREATE TABLE $c.hr.own (id INT, salary INT) $using",
+        "DECLARE name = 'hr.own'",
+        "CREATE TEMP VIEW chosen AS SELECT * FROM IDENTIFIER(name)" + other,
+        "SET VAR name = 'hr.remote'",
+        "CREATE TEMP VIEW plain AS SELECT * FROM hr.remote");
+    denied("bob", "SELECT * FROM hr.remote" + other);
+    fails("bob", "SELECT * FROM chosen", "");
+    assertEquals("", run("bob", "SELECT * FROM plain" + other));
   }
 }

@@ -64,7 +64,7 @@ abstract class CatalogConformance {
 
   ServerWithRights server;
   Subject subject;
-  private List<Subject> subjects;
+  List<Subject> subjects;
   private final Map<String, Session> sessions = new HashMap<>();
   private final Set<Subject> prepared = new HashSet<>();
 
@@ -98,8 +98,10 @@ abstract class CatalogConformance {
     server.close();
   }
 
+  /** LIBRA_TEST_CASES selects catalogs by a regular expression. */
   List<Subject> all() {
-    return subjects;
+    Pattern selected = Pattern.compile(System.getenv().getOrDefault("LIBRA_TEST_CASES", ""));
+    return subjects.stream().filter(it -> selected.matcher(it.name()).find()).toList();
   }
 
   /** Makes this the catalog of the next statements. Returns whether it has an adapter. */
@@ -405,7 +407,11 @@ abstract class CatalogConformance {
   @MethodSource("all")
   void listsShowOnlyUsableTables(Subject catalog) {
     use(catalog);
-    assertTrue(run("analyst", "SHOW TABLES IN $c.hr").contains(",pay,false]"));
+    String tables = run("analyst", "SHOW TABLES IN $c.hr");
+    assertEquals(run("admin", "SHOW TABLES IN $c.hr"), tables);
+    // In place of Spark's catalog, Iceberg lists only the metastore.
+    assertTrue(
+        tables.contains(",pay,false]") || catalog.className().endsWith("SessionCatalog"), tables);
     assertEquals("", run("stranger", "SHOW TABLES IN $c.hr"));
     if (catalog.hasViews()) {
       run("alice", "CREATE VIEW $c.hr.listed AS SELECT 1 AS n");

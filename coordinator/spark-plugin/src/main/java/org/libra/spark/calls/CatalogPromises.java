@@ -2,7 +2,6 @@ package org.libra.spark.calls;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.spark.SparkConf;
@@ -10,6 +9,7 @@ import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.PromiseReport;
 import org.libra.spark.reuse.UnknownExtensions;
+import org.libra.spark.settings.OperatorSession;
 
 /** Names each catalog and extension of this server, with the guarantees that do not cover it. */
 public final class CatalogPromises {
@@ -22,9 +22,11 @@ public final class CatalogPromises {
   /** Returns a report for each catalog and extension, and one for each guarantee that it limits. */
   public static List<PromiseReport> of(SparkConf server) {
     CatalogPromises promises = new CatalogPromises();
-    Map<String, CatalogAdapter> catalogs = CatalogAdapter.configured(server);
-    CatalogAdapter.used().forEach(catalogs::putIfAbsent);
-    catalogs.forEach((name, adapter) -> promises.addCatalog(name, adapter, server));
+    SparkConf all = server.clone();
+    OperatorSession.catalogSettings(server)
+        .forEach((key, value) -> all.set("spark.sql.catalog." + key, value));
+    CatalogAdapter.configured(all)
+        .forEach((name, adapter) -> promises.addCatalog(name, adapter, server));
     UnknownExtensions.installed(server).forEach(promises::addExtension);
     return promises.reports;
   }

@@ -1,7 +1,6 @@
 package org.libra.spark.catalogs;
 
 import java.util.Arrays;
-import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.SortedMap;
@@ -14,7 +13,6 @@ import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogExtension;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.execution.datasources.v2.V2SessionCatalog;
-import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.compat.ForwardingProxy;
 import org.libra.spark.compat.TableFormats;
@@ -75,9 +73,6 @@ public enum CatalogAdapter {
           Map.entry("org.apache.iceberg.spark.SparkSessionCatalog", ICEBERG),
           Map.entry("io.unitycatalog.spark.UCSingleCatalog", UNITY));
 
-  /** The catalogs that sessions have used. The server's settings lack those of spark.config. */
-  private static final Map<String, CatalogAdapter> USED = BoundedMaps.withMaxSize(100);
-
   public final NameRules names;
   public final Owners tableOwners;
   public final Owners schemaOwners;
@@ -95,14 +90,11 @@ public enum CatalogAdapter {
     if (ForwardingProxy.isProxy(catalog)) {
       return of(catalog.name(), SparkSession.active());
     }
-    CatalogAdapter adapter =
-        choose(
-            catalog.name(),
-            catalog.getClass().getName(),
-            () -> TableFormats.icebergCatalogClass(catalog),
-            SparkEnv.get().conf());
-    USED.put(catalog.name(), adapter);
-    return adapter;
+    return choose(
+        catalog.name(),
+        catalog.getClass().getName(),
+        () -> TableFormats.icebergCatalogClass(catalog),
+        SparkEnv.get().conf());
   }
 
   /** Returns the adapter of a session's catalog; {@link #NONE} if there is no such catalog. */
@@ -129,13 +121,6 @@ public enum CatalogAdapter {
             choose(name, setting._2(), () -> server.get(key + ".catalog-impl", type), server));
       }
     }
-    return all;
-  }
-
-  /** Returns the adapters of the catalogs that sessions of this server have used, by name. */
-  public static Map<String, CatalogAdapter> used() {
-    Map<String, CatalogAdapter> all = new HashMap<>();
-    USED.forEach(all::put);
     return all;
   }
 

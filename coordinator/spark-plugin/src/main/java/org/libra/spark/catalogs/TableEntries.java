@@ -1,6 +1,9 @@
 package org.libra.spark.catalogs;
 
+import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.NoSuchNamespaceException;
@@ -10,6 +13,7 @@ import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
+import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.V1Table;
@@ -38,6 +42,21 @@ public final class TableEntries {
     } catch (NoSuchNamespaceException | NoSuchTableException missing) {
       return null;
     }
+  }
+
+  /**
+   * Lists the tables of a schema. In place of Spark's catalog, Iceberg would omit its own tables.
+   */
+  public static Set<Identifier> list(TableCatalog catalog, String[] namespace)
+      throws NoSuchNamespaceException {
+    Set<Identifier> names = new LinkedHashSet<>(List.of(catalog.listTables(namespace)));
+    if (CatalogAdapter.extendsMetastore(catalog) && CatalogAdapter.of(catalog).isIceberg()) {
+      TableCatalog iceberg = TableFormats.icebergPartOf(catalog);
+      if (((SupportsNamespaces) iceberg).namespaceExists(namespace)) {
+        names.addAll(List.of(iceberg.listTables(namespace)));
+      }
+    }
+    return names;
   }
 
   /** Returns the description in a loaded table; null if it has none. */

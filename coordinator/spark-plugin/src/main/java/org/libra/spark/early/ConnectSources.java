@@ -100,7 +100,7 @@ final class ConnectSources {
     if (stream.hasTableName()) {
       addOptions(options);
       // The sink creates its log in the table's folder, so SELECT is not enough.
-      parse(stream.getTableName()).ifPresent(names::addSink);
+      parse(stream.getTableName()).ifPresent(it -> names.addSink(it, options.keySet()));
     } else if (!stream.hasForeachBatch() && !stream.hasForeachWriter()) {
       List<String> paths = stream.hasPath() ? List.of(stream.getPath()) : List.of();
       needs.paths().addWrite(orDefault(stream.getFormat()), paths, options, caller);

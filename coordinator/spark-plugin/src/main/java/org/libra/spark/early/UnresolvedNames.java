@@ -5,6 +5,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.regex.Pattern;
 import org.apache.spark.sql.catalyst.analysis.AnalysisContext;
 import org.apache.spark.sql.catalyst.parser.ParseException;
@@ -76,6 +77,7 @@ final class UnresolvedNames {
     } else if (!isTemporaryView(name)) {
       options.forEach((key, value) -> needs.paths().addReferences(key, value, user));
       needs.paths().addBasePath(options, List.of(), user);
+      needs.catalogRules().addOptions(fullName(name), options.keySet(), right, user);
       addTable(name, right);
     }
   }
@@ -94,7 +96,10 @@ final class UnresolvedNames {
   }
 
   /** Adds a table that Spark writes to before any other check. */
-  void addSink(List<String> name) {
+  void addSink(List<String> name, Set<String> options) {
+    List<String> ofSink =
+        options.stream().filter(key -> !key.matches("(?i)checkpointLocation|queryName")).toList();
+    needs.catalogRules().addOptions(fullName(name), ofSink, Right.MODIFY, user);
     addTable(name, List.of(Right.MODIFY));
   }
 
@@ -161,14 +166,7 @@ final class UnresolvedNames {
                 .exists(it -> it.mkString(".").equalsIgnoreCase(text)));
   }
 
-  /** Completes a name with the current schema, or with that of the enclosing view. */
   private List<String> fullName(List<String> name) {
-    List<String> ofView = CollectionConverters.asJava(AnalysisContext.get().catalogAndNamespace());
-    if (ofView.isEmpty() || (name.size() > 1 && isCatalog(name.get(0), session))) {
-      return new ObjectNames(session).fullName(name);
-    }
-    List<String> full = new ArrayList<>(name.size() == 1 ? ofView : ofView.subList(0, 1));
-    full.addAll(name);
-    return full;
+    return new ObjectNames(session).fullNameInAnalysis(name);
   }
 }

@@ -81,20 +81,11 @@ public record IcebergViews(SparkSession session) implements PlanRule {
 
   private LogicalPlan resolve(UnresolvedRelation relation) {
     List<String> written = CollectionConverters.asJava(relation.multipartIdentifier());
-    // Inside another view, that view's catalog and schema complete a name.
-    List<String> name =
-        new ArrayList<>(CollectionConverters.asJava(AnalysisContext.get().catalogAndNamespace()));
-    if (name.isEmpty()
+    if (AnalysisContext.get().catalogAndNamespace().isEmpty()
         && session.sessionState().catalog().isTempView(relation.multipartIdentifier())) {
       return relation;
     }
-    if (name.isEmpty()
-        || (written.size() > 1 && Catalogs.find(written.get(0), session).isPresent())) {
-      name = new ObjectNames(session).fullName(written);
-    } else {
-      name.subList(written.size() == 1 ? name.size() : 1, name.size()).clear();
-      name.addAll(written);
-    }
+    List<String> name = new ObjectNames(session).fullNameInAnalysis(written);
     Optional<LogicalPlan> view = load(name);
     List<String> nameOfReader = new ObjectNames(session).fullName(written);
     if (view.isEmpty() && !nameOfReader.equals(name) && load(nameOfReader).isPresent()) {

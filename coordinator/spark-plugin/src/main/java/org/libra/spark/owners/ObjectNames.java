@@ -5,6 +5,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.analysis.AnalysisContext;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.plans.logical.RenameTable;
 import org.apache.spark.sql.classic.SparkSession;
@@ -15,6 +16,7 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
@@ -63,6 +65,19 @@ public final class ObjectNames {
     }
     all.addAll(name.size() == 1 ? name : inCatalog(name));
     return all;
+  }
+
+  /**
+   * Like {@link #fullName}, but inside a view, that view's catalog and schema complete the name.
+   */
+  public List<String> fullNameInAnalysis(List<String> name) {
+    List<String> ofView = CollectionConverters.asJava(AnalysisContext.get().catalogAndNamespace());
+    if (ofView.isEmpty() || (name.size() > 1 && catalogs.isCatalogRegistered(name.get(0)))) {
+      return fullName(name);
+    }
+    List<String> full = new ArrayList<>(name.size() == 1 ? ofView : ofView.subList(0, 1));
+    full.addAll(name);
+    return full;
   }
 
   /**
@@ -152,7 +167,7 @@ public final class ObjectNames {
           children.add(Securable.schema(catalog, List.of(schema)));
         }
       } else if (kind == Securable.Kind.TABLE && catalog instanceof TableCatalog tables) {
-        Stream.of(tables.listTables(namespace))
+        TableEntries.list(tables, namespace)
             .forEach(it -> children.add(Securable.table(catalog, it, null)));
         if (catalog instanceof ViewCatalog views) {
           Stream.of(views.listViews(namespace))

@@ -17,6 +17,7 @@ import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.catalogs.NameRules;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Grants;
@@ -117,7 +118,7 @@ public final class OwnedObjects {
   private void searchOneByOne(CatalogPlugin catalog, String[] namespace) throws Exception {
     Set<Identifier> names = new LinkedHashSet<>();
     if (catalog instanceof TableCatalog tables) {
-      names.addAll(List.of(tables.listTables(namespace)));
+      names.addAll(TableEntries.list(tables, namespace));
     }
     Set<Identifier> viewNames = new LinkedHashSet<>();
     if (catalog instanceof ViewCatalog views) {

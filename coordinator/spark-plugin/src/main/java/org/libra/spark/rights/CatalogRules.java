@@ -5,7 +5,6 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -23,6 +22,7 @@ import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.catalogs.NameRules;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Plans;
 import org.libra.spark.grants.Caller;
@@ -38,28 +38,7 @@ import scala.Product;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Applies what the {@link CatalogAdapter}s say about names and options to one plan. */
-final class CatalogRules {
-  /** The options that change neither the SQL that a database gets, nor the connection to it. */
-  private static final List<String> JDBC_OPTIONS =
-      List.of("batchsize", "fetchsize", "numPartitions", "queryTimeout");
-
-  /** The options that select neither other topics, nor other brokers or consumer groups. */
-  private static final List<String> KAFKA_OPTIONS =
-      List.of(
-          "endingOffsets",
-          "endingOffsetsByTimestamp",
-          "endingTimestamp",
-          "failOnDataLoss",
-          "maxOffsetsPerTrigger",
-          "maxRecordsPerPartition",
-          "maxTriggerDelay",
-          "minOffsetsPerTrigger",
-          "minPartitions",
-          "startingOffsets",
-          "startingOffsetsByTimestamp",
-          "startingOffsetsByTimestampStrategy",
-          "startingTimestamp");
-
+public final class CatalogRules {
   private static final Pattern QUOTES = Pattern.compile("['\"`\\\\]");
 
   private final SparkSession session;
@@ -249,27 +228,37 @@ final class CatalogRules {
   void addOptions(CatalogPlugin catalog, Collection<String> keys, Caller caller) {
     CatalogAdapter adapter = CatalogAdapter.of(catalog);
     if (adapter == CatalogAdapter.JDBC) {
-      allowOnly(JDBC_OPTIONS, keys, "a JDBC table", catalog.name(), caller);
+      allowOnly(SourceAdapter.JDBC.harmlessOptions(), keys, "a JDBC table", catalog.name(), caller);
     } else if (adapter == CatalogAdapter.NONE) {
       allowOnly(List.of(), keys, "a table in a catalog without an adapter", catalog.name(), caller);
     }
   }
 
-  /** Checks the options that a statement gives for a table whose entry names a data source. */
-  void addOptions(CatalogTable table, Collection<String> keys, Caller caller) {
-    String source = table.provider().getOrElse(() -> "hive").toLowerCase(Locale.ROOT);
-    String catalog = table.identifier().catalog().getOrElse(() -> Catalogs.SESSION_CATALOG);
-    if (table.storage().properties().exists(it -> it._1().equalsIgnoreCase("url"))) {
-      allowOnly(JDBC_OPTIONS, keys, "a JDBC table", catalog, caller);
-    } else if (!Source.named(source, session).hasKnownLocation()) {
-      allowOnly(
-          Source.named(source, session).adapter() == SourceAdapter.KAFKA
-              ? KAFKA_OPTIONS
-              : List.of(),
-          keys,
-          "a table of the source " + source,
-          catalog,
-          caller);
+  /**
+   * Checks the options of the table with this full name, before the analysis. That connects to a
+   * database with these options, and keeps them in the session's cache, from which views read too.
+   */
+  public void addOptions(List<String> name, Collection<String> keys, Right right, Caller caller) {
+    if (keys.stream().allMatch(UnresolvedRelation.REQUIRED_WRITE_PRIVILEGES()::equals)) {
+      return;
+    }
+    CatalogPlugin catalog = Catalogs.get(name.get(0), session);
+    addOptions(catalog, keys, caller);
+    CatalogTable table =
+        name.size() == 3 && CatalogAdapter.extendsMetastore(catalog)
+            ? TableEntries.load(Catalogs.inMetastore(Catalogs.identifier(name)), session)
+            : null;
+    if (table == null) {
+      return;
+    }
+    rights.addTable(name, right, caller);
+    Source source = Source.named(table.provider().getOrElse(() -> "hive"), session);
+    if (source.adapter() == SourceAdapter.JDBC || !source.hasKnownLocation()) {
+      String what =
+          source.adapter() == SourceAdapter.JDBC
+              ? "a JDBC table"
+              : "a table of the source " + source.name();
+      allowOnly(source.adapter().harmlessOptions(), keys, what, catalog.name(), caller);
     }
   }
 

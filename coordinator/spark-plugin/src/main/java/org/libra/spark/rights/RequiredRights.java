@@ -178,7 +178,7 @@ public final class RequiredRights {
     return names;
   }
 
-  CatalogRules catalogRules() {
+  public CatalogRules catalogRules() {
     return catalogRules;
   }
 

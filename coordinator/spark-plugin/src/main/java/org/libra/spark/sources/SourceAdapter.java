@@ -62,6 +62,27 @@ public enum SourceAdapter {
   /** No jar of the server has the source. It may be written in Python, or be in an uploaded jar. */
   NOT_INSTALLED;
 
+  /** The options that change neither the SQL that a database gets, nor the connection to it. */
+  private static final List<String> JDBC_OPTIONS =
+      List.of("batchsize", "fetchsize", "numPartitions", "queryTimeout");
+
+  /** The options that select neither other topics, nor other brokers or consumer groups. */
+  private static final List<String> KAFKA_OPTIONS =
+      List.of(
+          "endingOffsets",
+          "endingOffsetsByTimestamp",
+          "endingTimestamp",
+          "failOnDataLoss",
+          "maxOffsetsPerTrigger",
+          "maxRecordsPerPartition",
+          "maxTriggerDelay",
+          "minOffsetsPerTrigger",
+          "minPartitions",
+          "startingOffsets",
+          "startingOffsetsByTimestamp",
+          "startingOffsetsByTimestampStrategy",
+          "startingTimestamp");
+
   /**
    * Matches the options, of any source, that name another file or address than that of the data.
    */
@@ -87,6 +108,13 @@ public enum SourceAdapter {
    */
   public List<String> locations(String key, String value) {
     return List.of();
+  }
+
+  /**
+   * Returns the options that cannot point a table at other data, if the data is not in its folder.
+   */
+  public List<String> harmlessOptions() {
+    return this == JDBC ? JDBC_OPTIONS : this == KAFKA ? KAFKA_OPTIONS : List.of();
   }
 
   /** Returns whether users need PATH on {@code source:NAME}, because no location confines it. */
