@@ -1,6 +1,6 @@
 //! Servers and batches reach a Hadoop with Kerberos as their users. This file starts the processes and injects the faults.
 //!
-//! **Invariant (I24):** Hadoop sees the user of a statement, for as long as it runs. No token is in a log, a backup or
+//! **Invariant (I29):** Hadoop sees the user of a statement, for as long as it runs. No token is in a log, a backup or
 //! Spark's settings.
 
 use std::fs;

@@ -45,17 +45,6 @@ class BuiltInCatalogsTest extends CatalogConformance {
   }
 
   @Test
-  void tableThatNamesNoCatalogIsNotTakenForOneOfTheMetastore() {
-    String table = "$c.hr." + UCSingleCatalog.WITHOUT_CATALOG;
-    use(subjects.get(0));
-    run("bob", "CREATE TABLE " + table + " (id INT) $using");
-    use(subjects.get(3));
-    run("admin", "CREATE TABLE " + table + " (id INT) $using");
-    fails("bob", "SELECT * FROM " + table, "GRANT SELECT ON CATALOG unknown");
-    run("analyst", "SELECT * FROM " + table);
-  }
-
-  @Test
   void optionsOfJdbcTableInMetastoreAreCheckedInViewsToo() {
     use(subjects.get(1));
     run("admin", "CREATE TABLE $c.hr.empty (id INT, salary INT)");

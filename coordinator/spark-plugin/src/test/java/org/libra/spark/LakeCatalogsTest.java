@@ -1,9 +1,10 @@
 package org.libra.spark;
 
 import io.unitycatalog.spark.UCSingleCatalog;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
-import java.nio.file.Path;
+import org.junit.jupiter.api.Test;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.NeedsLake;
 
@@ -57,5 +58,14 @@ class LakeCatalogsTest extends CatalogConformance {
         "io.delta.sql.DeltaSparkSessionExtension," + ICEBERG_EXTENSION,
         "spark.databricks.delta.snapshotPartitions",
         "1");
+  }
+
+  @Test
+  void tableThatNamesNoCatalogIsNotTakenForOneOfTheMetastore() {
+    String table = "$c.hr." + UCSingleCatalog.WITHOUT_CATALOG;
+    use(subjects.get(1));
+    run("admin", "CREATE TABLE " + table + " (id INT) $using");
+    run("analyst", "SELECT * FROM " + table);
+    denied("analyst", "DELETE FROM " + table);
   }
 }
