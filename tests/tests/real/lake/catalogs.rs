@@ -13,7 +13,7 @@ async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Resul
     let dir = tempfile::tempdir()?;
     let folder = dir.path().display();
     let settings = format!(
-        "extensions=org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions
+        "extensions=io.delta.sql.DeltaSparkSessionExtension,org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions
          defaultCatalog=ice
          catalog.ice=org.apache.iceberg.spark.SparkCatalog
          catalog.ice.type=jdbc
@@ -32,5 +32,19 @@ async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Resul
     }
     let spark = spark.start().await?;
     run_with_rights(Libra::on(&spark.address()), "real/lake/catalogs.py", &[]).await?;
+
+    // Only sessions get these, so the server's own settings do not tell of them.
+    let iceberg = "org.apache.iceberg.spark.SparkCatalog";
+    let catalogs = serde_json::json!({
+        "spark.sql.defaultCatalog": "files",
+        "spark.sql.catalog.files": iceberg,
+        "spark.sql.catalog.files.type": "hadoop",
+        "spark.sql.catalog.files.warehouse": format!("file:{folder}/files"),
+        "spark.sql.catalog.dead": iceberg,
+        "spark.sql.catalog.dead.type": "rest",
+        "spark.sql.catalog.dead.uri": "http://127.0.0.1:1",
+    });
+    let node = Libra::on(&spark.address()).set("spark.config", catalogs.to_string());
+    run_with_rights(node, "real/lake/lists.py", &[]).await?;
     Ok(())
 }

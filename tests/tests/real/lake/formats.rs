@@ -35,7 +35,6 @@ async fn real_delta_and_iceberg_on_s3a_have_rights_policies_exact_cancels_and_re
     let mut spark = policies::with_ranger(quick_spark(&lake))?.start().await?;
     let (node, tokens) = start_with_rights(Libra::on(&spark.address())).await?;
     run_users("real/lake/rights.py", &node, &[&tokens, "short"]).await?;
-    run_users("real/lake/lists.py", &node, &[&tokens, "short"]).await?;
     policies::check_briefly(&node, &tokens, &["parquet", "delta", "iceberg"]).await?;
     drop(node);
     policies::check_ranger(&spark, true).await?;
@@ -43,30 +42,6 @@ async fn real_delta_and_iceberg_on_s3a_have_rights_policies_exact_cancels_and_re
     let tables = cancel_inserts(&lake, &without_logins).await?;
     // Last, so that the new process of Spark need not warm up.
     recover_commits(&lake, &mut spark, &without_logins, &tables).await
-}
-
-#[tokio::test]
-async fn long_real_all_ports_list_all_catalogs_and_the_doctor_names_a_dead_one() -> Result<()> {
-    let lake = Lake::start().await?;
-    let spark = quick_spark(&lake).start().await?;
-    let folder = tempfile::tempdir()?;
-    let (path, iceberg) = (
-        folder.path().display(),
-        "org.apache.iceberg.spark.SparkCatalog",
-    );
-    // Only sessions get these, so the server's own settings do not tell of them.
-    let catalogs = serde_json::json!({
-        "spark.sql.defaultCatalog": "deep",
-        "spark.sql.catalog.deep": iceberg,
-        "spark.sql.catalog.deep.type": "hadoop",
-        "spark.sql.catalog.deep.warehouse": format!("file:{path}"),
-        "spark.sql.catalog.dead": iceberg,
-        "spark.sql.catalog.dead.type": "rest",
-        "spark.sql.catalog.dead.uri": "http://127.0.0.1:1",
-    });
-    let node = Libra::on(&spark.address()).set("spark.config", catalogs.to_string());
-    let (node, tokens) = start_with_rights(node).await?;
-    run_users("real/lake/lists.py", &node, &[&tokens]).await
 }
 
 #[tokio::test]

@@ -1,17 +1,15 @@
 """All ports list the same catalogs, nested schemas and views, and only what the user may see.
 
-Without the argument `short`, `spark.config` also defines the default catalog `deep`, and `dead`, which has no server.
+`spark.config` defines the default catalog `files`, and `dead`, which has no server.
 """
 
 import json
-import sys
 from urllib.parse import quote
 
 from libra_kit import DENIED, equal, fails, request, run_cases, wait_until
 from libra_kit.users import REST, api, call, flight_connection, rest, shell, tool
 
-IS_SHORT = "short" in sys.argv[5:]
-CATALOGS = ["ice", "spark_catalog"] if IS_SHORT else ["dead", "deep", "ice", "spark_catalog"]
+CATALOGS = ["db", "dead", "files", "ice", "spark_catalog"]
 VISIBLE = [("ice", "listed.eu", "names", "VIEW"), ("ice", "listed.eu", "pay", "TABLE")]
 admin, bob = rest("admin"), rest("bob")
 
@@ -22,6 +20,7 @@ def tree(*path):
 
 
 def create_objects():
+    admin("CREATE SCHEMA hr")
     admin("CREATE SCHEMA ice.listed")
     admin("CREATE SCHEMA ice.listed.eu")
     for table, view in [("pay", "names"), ("hidden", "hidden_view")]:
@@ -65,16 +64,15 @@ def mcp_beside_deltas_parser():
         assert expected in text, text
 
 
-def the_command_line_uses_the_default_catalog_and_keeps_the_case():
-    admin("CREATE SCHEMA hr")
+def the_command_line_knows_the_catalogs_of_sessions():
     for table in ["Bonus", "bonus"]:
         admin(f"CREATE TABLE hr.{table} (id INT) USING iceberg")
     printed = shell("libra admin rights grant SELECT hr.Bonus --to bob 2>&1")
     assert "Spark" not in printed, printed
-    equal([it["object"] for it in call("bob", "GET", "rights?object=deep.hr.Bonus")["grants"]], ["deep.hr.`Bonus`"])
-    equal(tree("deep", "hr"), [("Bonus", "table")])
+    equal([it["object"] for it in call("bob", "GET", "rights?object=files.hr.Bonus")["grants"]], ["files.hr.`Bonus`"])
+    equal(tree("files", "hr"), [("Bonus", "table")])
     shell("libra admin rights revoke SELECT hr.Bonus --from bob")
-    equal(tree("deep", "hr"), [])
+    equal(tree("files", "hr"), [])
 
 
 def a_dead_catalog_is_reported_and_stops_nothing():
@@ -88,7 +86,12 @@ def a_dead_catalog_is_reported_and_stops_nothing():
     equal(bob("SELECT count(*) FROM ice.listed.eu.pay"), [(0,)])
 
 
-CASES = [create_objects, the_console, flight_sql, the_statement_of_thrift, mcp_beside_deltas_parser]
-if not IS_SHORT:
-    CASES += [a_dead_catalog_is_reported_and_stops_nothing, the_command_line_uses_the_default_catalog_and_keeps_the_case]
-run_cases(CASES)
+run_cases([
+    create_objects,
+    flight_sql,
+    the_console,
+    the_statement_of_thrift,
+    mcp_beside_deltas_parser,
+    a_dead_catalog_is_reported_and_stops_nothing,
+    the_command_line_knows_the_catalogs_of_sessions,
+])
