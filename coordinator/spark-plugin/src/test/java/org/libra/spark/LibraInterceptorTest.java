@@ -40,21 +40,21 @@ class LibraInterceptorTest {
 
   @Test
   void aCoordinatorWithAnotherProtocolVersionIsRefused() {
-    assertEquals("[]", ask("6", "take-missing-rights").get(0));
+    assertEquals("[]", ask("7", "take-missing-rights").get(0));
     assertEquals(
         List.of(
-            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 6, but the coordinator speaks"
-                + " protocol 7: start Spark with the plug-in of the coordinator's release."),
-        ask("7", "take-missing-rights"));
+            "LIBRA_PLUGIN_MISMATCH: Libra's plug-in speaks protocol 7, but the coordinator speaks"
+                + " protocol 8: start Spark with the plug-in of the coordinator's release."),
+        ask("8", "take-missing-rights"));
   }
 
   @Test
   void anUnknownCallAndAMissingArgumentAreRefusedByName() {
     assertEquals(
-        List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("6", "other"));
+        List.of("java.lang.IllegalArgumentException: unknown call: other"), ask("7", "other"));
     assertEquals(
         List.of("java.io.IOException: expected OperationKey, but got null"),
-        ask("6", "reuse-report"));
+        ask("7", "reuse-report"));
   }
 
   /**
