@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # Runs a command beside real catalogs: PostgreSQL, Iceberg's REST fixture, a Hive metastore, and Nessie on MinIO.
 #
-#   eval "$(tests/lake.sh)"
-#   SPARK_HOME=/path/to/spark-4.1 tests/catalogs.sh coordinator/spark-plugin/test.sh --lake CatalogServersTest
+#   tests/run catalogs
 #
 # The fixture listens on all addresses. So everything runs in new namespaces for the network and for processes: the
 # servers have their usual ports, and end with the command. Needs Maven, micromamba, curl, iproute2 and unshare.

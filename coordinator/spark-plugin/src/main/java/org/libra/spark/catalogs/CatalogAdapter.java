@@ -59,7 +59,6 @@ public enum CatalogAdapter {
     UNGUARDED
   }
 
-  private static final String OWN_SETTINGS = "spark.libra.catalogs.";
   private static final String SPARK_SETTINGS = "spark.sql.catalog.";
   private static final String SPARK_CATALOGS = "org.apache.spark.sql.execution.datasources.v2.";
 
@@ -152,12 +151,12 @@ public enum CatalogAdapter {
 
   /** Returns the server setting with which an operator chooses the adapter of a catalog. */
   public static String adapterKey(String catalog) {
-    return OWN_SETTINGS + catalog + ".adapter";
+    return "spark.libra.catalogs.NAME.adapter".replace("NAME", catalog);
   }
 
   /** Returns the server setting with which an operator allows more options in a catalog. */
   public static String allowedOptionsKey(String catalog) {
-    return OWN_SETTINGS + catalog + ".allowedOptions";
+    return "spark.libra.catalogs.NAME.allowedOptions".replace("NAME", catalog);
   }
 
   /** Returns whether a catalog keeps its schemas, and at least some tables, in Spark's own. */
