@@ -33,7 +33,7 @@ def patch(jar, folder, edits):
         assert fix in source, f"{name} no longer has `{fix}`"
         (folder / f"{Path(name).name}.java").write_text(source.replace(fix, fault))
     class_path = f"{jar}:{os.environ['SPARK_HOME']}/jars/*"
-    subprocess.run(["javac", "-encoding", "UTF-8", "-proc:none", "-cp", class_path, "-d", folder, *folder.glob("*.java")], check=True)
+    subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-encoding", "UTF-8", "-proc:none", "-cp", class_path, "-d", folder, *folder.glob("*.java")], check=True)
     subprocess.run(["jar", "--update", "--file", jar, "-C", folder, "org"], check=True)
 
 
@@ -44,7 +44,7 @@ with tempfile.TemporaryDirectory() as work:
         folder = Path(tempfile.mkdtemp(dir=work))
         jar = shutil.copy(f"{work}/plug-in.jar", folder)
         patch(jar, folder, [edit, WITHOUT_CHECK])
-        variables = os.environ | {"LIBRA_TEST_PLUGIN": jar, "LIBRA_TEST_CASES": "1000"}
+        variables = os.environ | {"LIBRA_TEST_PLUGIN": jar, "LIBRA_TEST_POLICY_CASES": "1000"}
         ended = subprocess.run([PLUGIN / "test.sh", "PolicyGeneratorTest"], env=variables, stdout=subprocess.PIPE, text=True)
         found = re.search(r"(?s)Difference in case .*?but was: [^\n]*", ended.stdout)
         if found and re.search(pattern, found[0], re.DOTALL):

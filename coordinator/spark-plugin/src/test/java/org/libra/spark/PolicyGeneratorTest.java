@@ -33,7 +33,7 @@ import org.libra.spark.settings.SettingRules;
  * Draws policies, owners of views, DDL, settings and a query, and compares the result with a model.
  *
  * <p>A refusal is accepted only where the model expects that one is possible. {@code
- * LIBRA_TEST_SEED} and {@code LIBRA_TEST_CASES} choose the cases. The script {@code
+ * LIBRA_TEST_SEED} and {@code LIBRA_TEST_POLICY_CASES} choose the cases. The script {@code
  * without_fixes.py} of the scenario {@code policies} shows that they find faults.
  */
 class PolicyGeneratorTest {
@@ -144,7 +144,8 @@ class PolicyGeneratorTest {
   @Test
   void eachReaderGetsTheRowsOfTheModelOrARefusal() {
     int cases =
-        Integer.parseInt(variable("CASES", variable("TIER", "").equals("long") ? "1000" : "25"));
+        Integer.parseInt(
+            variable("POLICY_CASES", variable("TIER", "").equals("long") ? "1000" : "25"));
     Map<String, String> cheap =
         Map.of(
             "spark.sql.session.timeZone",
