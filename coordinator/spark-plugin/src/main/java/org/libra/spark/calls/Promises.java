@@ -18,6 +18,7 @@ import org.libra.spark.reuse.UnknownExtensions;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.CoreScheduler;
 import org.libra.spark.settings.HideCatalogSettings;
+import org.libra.spark.settings.OperatorSession;
 import org.libra.spark.tables.Committers;
 import org.libra.spark.tables.TableSettings;
 import scala.Tuple2;
@@ -141,12 +142,13 @@ final class Promises {
           "use an IAM role or a credentials file instead (deploy/docs/production.md)");
     }
     List<String> secrets =
-        Arrays.stream(conf.getAll())
-            .filter(it -> HideCatalogSettings.isHidden(it._1()))
+        OperatorSession.catalogSettings(conf).entrySet().stream()
             .filter(
                 it ->
-                    SECRET_KEY.matcher(it._1()).matches() || SECRET_IN_URL.matcher(it._2()).find())
-            .map(it -> it._1())
+                    SECRET_KEY.matcher(it.getKey()).matches()
+                        || SECRET_IN_URL.matcher(it.getValue()).find())
+            .map(it -> "spark.sql.catalog." + it.getKey())
+            .filter(HideCatalogSettings::isHidden)
             .sorted()
             .toList();
     return secrets.isEmpty()
