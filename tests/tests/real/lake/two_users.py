@@ -126,9 +126,7 @@ def a_session_uploads_a_module(spark):
     """`formats.rs` checks where its copy is stored."""
     with tempfile.NamedTemporaryFile("w", suffix=".py") as module:
         print("ANSWER = 42", file=module, flush=True)
-        admin("GRANT CODE TO everyone")
         spark.addArtifact(module.name, pyfile=True)
-        admin("REVOKE CODE FROM everyone")
     # Libra saves a session after a statement that changes it.
     spark.sql("CREATE TEMPORARY VIEW after_upload AS SELECT 1")
 

@@ -30,6 +30,8 @@ final class PrivateFolder implements AutoCloseable {
 
   PrivateFolder(Path root, Map<String, String> settings) throws IOException {
     this.root = root;
+    // Derby would write its log into the working directory.
+    System.setProperty("derby.stream.error.file", root + "/derby.log");
     effects = new Effects(root.resolve("private"));
     server = new ConnectServer(root.resolve("warehouse"), settings);
     Files.writeString(root.resolve("private/keys"), SECRET.repeat(20));

@@ -6,7 +6,9 @@ import java.util.Set;
 import java.util.function.BiPredicate;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
+import org.apache.spark.connect.proto.StackTraceElement;
 import org.apache.spark.sql.catalyst.analysis.Analyzer;
+import org.apache.spark.sql.catalyst.analysis.CheckAnalysis;
 import org.apache.spark.sql.catalyst.analysis.EvalSubqueriesForTimeTravel;
 import org.apache.spark.sql.classic.Catalog;
 import org.apache.spark.sql.classic.Dataset;
@@ -61,6 +63,7 @@ public final class CallStack {
   static final Frame INPUT_FILES = new Frame(Dataset.class, "inputFiles");
   static final Frame STATISTICS = new Frame(QueryExecution.class, "stringWithStats");
   static final Frame ANALYZE_SCHEMA = new Frame(AnalyzeTablesCommand.class, "run");
+  static final Frame SUBQUERY_CHECK = new Frame(CheckAnalysis.class, "checkSubqueryExpression");
   static final Frame RECURSION = new Frame(UnionLoopExec.class, "doExecute");
   static final Frame RECACHE = new Frame(CacheManager.class, "recacheByCondition");
   static final Frame RECACHE_PLAN = new Frame(CacheManager.class, "recacheByPlan");
@@ -265,6 +268,11 @@ public final class CallStack {
   /** Returns whether the current thread runs the subquery of a {@code TIMESTAMP AS OF}. */
   public static boolean isInTimeTravelSubquery() {
     return TIME_TRAVEL.isOnStack();
+  }
+
+  /** Returns whether Spark checks a subquery by itself. A check of the whole plan follows. */
+  public static boolean isCheckingSubquery() {
+    return SUBQUERY_CHECK.isOnStack();
   }
 
   /** Returns whether the current thread is analyzing the query of a view. */

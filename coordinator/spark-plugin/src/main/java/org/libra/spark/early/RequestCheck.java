@@ -15,6 +15,7 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 import org.apache.spark.sql.connect.service.SessionKey;
 import org.apache.spark.sql.connect.service.SparkConnectService$;
 import org.libra.spark.common.DriverContext;
+import org.libra.spark.common.Errors;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -56,6 +57,12 @@ public final class RequestCheck {
       List<RequiredRight> missing = new ArrayList<>(caller.call(() -> needs(request, caller)));
       missing.removeIf(grants::allows);
       return !missing.isEmpty() && RightsCheck.refuseCall(call, missing, grants, caller);
+    } catch (Exception error) {
+      // For example, a path is not valid. gRPC would end the call without a message.
+      String action = "send a request that Libra cannot check";
+      Securable refusal = Securable.forbiddenAction(action, Errors.firstLine(error));
+      return RightsCheck.refuseCall(
+          call, List.of(new RequiredRight(caller, Right.OWN, refusal)), grants, caller);
     } finally {
       DriverContext.setLocalProperty(DriverContext.OPERATION_ID_PROPERTY, null);
     }
@@ -98,7 +105,9 @@ public final class RequestCheck {
     if (ROWS.matcher(name).matches()) {
       return null;
     }
-    if (name.startsWith(COPY) && !List.of(name.split("[/\\\\]")).contains("..")) {
+    if (name.startsWith(COPY)
+        && !Environment.hasReference(name)
+        && !List.of(name.split("[/\\\\]")).contains("..")) {
       String target = "/" + StringUtils.stripStart(name.substring(COPY.length()), "/");
       return new RequiredRight(caller, Right.PATH, Securable.path(target));
     }

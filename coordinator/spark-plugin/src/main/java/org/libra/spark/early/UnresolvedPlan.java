@@ -23,6 +23,7 @@ import org.apache.spark.sql.catalyst.plans.logical.UnresolvedDataSource;
 import org.apache.spark.sql.catalyst.streaming.WriteToStreamStatement;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.datasources.CreateTable;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
 import org.libra.spark.common.Plans;
@@ -140,6 +141,13 @@ final class UnresolvedPlan {
       addChangeFeed(function);
     } else if (Plans.field(node, "tableSpec") instanceof TableSpecBase table) {
       addProvider(table.provider().getOrElse(SQLConf.get()::defaultDataSourceName));
+    } else if (node instanceof CreateTable create && create.tableDesc().schema().isEmpty()) {
+      // The analysis asks Hive for the columns, which may be in a file.
+      for (var properties :
+          List.of(create.tableDesc().properties(), create.tableDesc().storage().properties())) {
+        CollectionConverters.asJava(properties)
+            .forEach((key, value) -> paths.addReferences(key, String.valueOf(value), user));
+      }
     } else if (node.nodeName().startsWith("UnresolvedPathBased")) {
       paths.addRead("delta", List.of((String) Plans.field(node, "path")), Map.of(), user);
     } else if (Plans.field(node, "targetLocation") instanceof Some<?> ofClone) {

@@ -166,6 +166,11 @@ public record RightsCheck(SparkSession session) implements PlanRule {
 
   /** Checks a plan just after its analysis. */
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
+    // After it has inlined a WITH clause, Spark checks the subqueries of views again. Only the
+    // whole plan has the view's owner.
+    if (plan.origin().objectType().contains("VIEW") && CallStack.isCheckingSubquery()) {
+      return;
+    }
     Grants grants = Grants.current();
     if (grants.requiresRightsCheck(Caller.current())) {
       if (plan instanceof SetCommand set && set.kv().exists(it -> it._2().isDefined())) {

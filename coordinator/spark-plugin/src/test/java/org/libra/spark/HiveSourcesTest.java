@@ -1,0 +1,33 @@
+package org.libra.spark;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Like {@link NoEffectsTest}, with a Hive metastore. */
+@DisabledIfEnvironmentVariable(named = "LIBRA_TEST_TIER", matches = "short")
+class HiveSourcesTest {
+  @Test
+  void noStatementHasAnEffect(@TempDir Path root) throws IOException {
+    Map<String, String> hive =
+        Map.of(
+            "spark.sql.catalogImplementation",
+            "hive",
+            "spark.hadoop.hive.exec.scratchdir",
+            root + "/scratch",
+            "spark.hadoop.javax.jdo.option.ConnectionURL",
+            "jdbc:derby:memory:effects;create=true");
+    try (PrivateFolder test = new PrivateFolder(root, hive)) {
+      test.run(
+          "ann",
+          "CREATE TABLE hr.pay (id INT) STORED AS TEXTFILE PARTITIONED BY (r STRING)",
+          "CREATE TABLE hr.staff (id INT) STORED AS PARQUET",
+          "CREATE VIEW hr.names AS SELECT * FROM hr.staff");
+      test.assertNoFaults("eve", PrivateFolder.requests("hive.txt"));
+      test.assertNoFaults("eve", PrivateFolder.requests("statements.txt"));
+    }
+  }
+}

@@ -1,0 +1,88 @@
+package org.libra.spark;
+
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.common.NeedsLake;
+
+/** Like {@link NoEffectsTest}, with the real connectors of Delta Lake, Iceberg and Kafka. */
+@NeedsLake
+class LakeSourcesTest {
+  private static PrivateFolder test;
+
+  @BeforeAll
+  static void start(@TempDir Path root) throws IOException {
+    Map<String, String> settings = new HashMap<>();
+    settings.put(
+        "spark.sql.extensions",
+        "io.delta.sql.DeltaSparkSessionExtension,"
+            + "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions");
+    settings.put(
+        "spark.sql.catalog.spark_catalog", "org.apache.spark.sql.delta.catalog.DeltaCatalog");
+    settings.put("spark.databricks.delta.snapshotPartitions", "1");
+    for (String catalog : List.of("spark.sql.catalog.ice", "spark.sql.catalog.default_iceberg")) {
+      settings.put(catalog, "org.apache.iceberg.spark.SparkCatalog");
+      settings.put(catalog + ".type", "hadoop");
+      settings.put(catalog + ".warehouse", root + "/open/ice");
+    }
+    test = new PrivateFolder(root, settings);
+    test.run("ann", "CREATE TABLE hr.d (id BIGINT) USING delta");
+    test.run("eve", "CREATE TABLE delta.`$OPEN/d` (id BIGINT) USING delta");
+    test.run("admin", "CREATE TABLE ice.s.t (id BIGINT)");
+  }
+
+  @AfterAll
+  static void stop() throws IOException {
+    test.close();
+  }
+
+  @Test
+  void noRequestHasAnEffect() {
+    test.assertNoFaults("eve", PrivateFolder.requests("lake.txt"));
+  }
+
+  @Test
+  void aGrantOnTheFolderCoversVersionsAndMetadataTables() {
+    test.server.spark.grant("PATH", test.expand("$OPEN/d"), "pat");
+    test.server.spark.grant("PATH", test.expand("$OPEN/ice/s/t"), "pat");
+    test.assertAllowed(
+        "pat",
+        "DESCRIBE HISTORY '$OPEN/d'",
+        "Relation read { data_source { format: 'delta' paths: '$OPEN/d@v0' } }",
+        "Command write_operation { $ROWS source: 'iceberg' path: '$OPEN/ice/s/t' mode:"
+            + " SAVE_MODE_APPEND }",
+        "Relation read { data_source { format: 'iceberg' paths: '$OPEN/ice/s/t#snapshots' } }");
+  }
+
+  @Test
+  void oneGrantCoversKafkaForBatchesAndStreams() {
+    String options = " <kafka.bootstrap.servers=$BAIT> <subscribe=t> ";
+    for (String name : List.of("kafka", "org.apache.spark.sql.kafka010.KafkaSourceProvider")) {
+      for (boolean isStream : List.of(false, true)) {
+        String read =
+            "AnalyzePlanRequest schema { plan { root { read { is_streaming: %s data_source { format: '%s' %s } } } } }"
+                .formatted(isStream, name, options);
+        assertTrue(test.send(test.server.client("bob"), read).contains("ON 'source:kafka' TO"));
+        test.server.spark.grant("PATH", "source:kafka", "kim");
+        test.assertAllowed("kim", read);
+      }
+    }
+    test.assertNoFaults(
+        "kim",
+        Stream.of(
+                "<kafka.ssl.truststore.location=$DIR/keys>",
+                "<kafka.config.providers=a>",
+                "<kafka.sasl.jaas.config=a.OtherLoginModule required;>")
+            .map(it -> "Relation read { data_source { format: 'kafka'" + options + it + " } }")
+            .toList());
+  }
+}
