@@ -9,6 +9,7 @@ import java.util.stream.Stream;
 import org.apache.spark.connect.proto.Parse;
 import org.apache.spark.connect.proto.Read;
 import org.apache.spark.connect.proto.RefreshByPath;
+import org.apache.spark.connect.proto.SetCurrentDatabase;
 import org.apache.spark.connect.proto.WriteOperation;
 import org.apache.spark.connect.proto.WriteOperationV2;
 import org.apache.spark.connect.proto.WriteStreamOperationStart;
@@ -53,6 +54,8 @@ final class ConnectSources {
       check = it -> it.addOptions(write.getOptionsMap());
     } else if (message instanceof Parse parse) {
       check = it -> it.addOptions(parse.getOptionsMap());
+    } else if (message instanceof SetCurrentDatabase use) {
+      check = it -> it.parse(use.getDbName()).ifPresent(it.names::addSchema);
     } else if (message instanceof RefreshByPath refresh) {
       check = it -> it.needs.paths().addFile(refresh.getPath(), caller);
     } else {
@@ -111,7 +114,7 @@ final class ConnectSources {
     if (Environment.hasReference(table)) {
       // The variable could change before Spark reads it.
       needs.needCodeTo(
-          "use a variable in the table name " + table + " of a writer",
+          "use a variable in the name " + table + " outside SQL",
           "It could name any folder",
           caller);
       return Optional.empty();

@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.apache.spark.sql.catalyst.analysis.AnalysisContext;
 import org.apache.spark.sql.catalyst.parser.ParseException;
 import org.apache.spark.sql.classic.SparkSession;
@@ -14,6 +15,7 @@ import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
 import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SqlSearchPath;
@@ -34,6 +36,9 @@ import scala.jdk.javaapi.CollectionConverters;
 final class UnresolvedNames {
   /** The formats that Delta accepts before a folder, as in {@code delta.`/folder`}. */
   private static final Pattern BEFORE_FOLDER = Pattern.compile("(?iu)delta|iceberg|parquet");
+
+  /** Finds what makes a part of a name more than the name of one file. */
+  private static final Pattern PATH = Pattern.compile("[/:]|^\\.\\.$");
 
   private final Caller user;
   private final SparkSession session;
@@ -114,18 +119,46 @@ final class UnresolvedNames {
     }
   }
 
-  /** Adds a name such as {@code delta.`/folder`}. Returns false for all other names. */
+  /** Adds a name that means a folder, such as {@code delta.`/folder`}. Returns false for others. */
   boolean addIfFolder(List<String> name) {
-    String last = name.get(name.size() - 1);
-    if (!last.contains("/")) {
+    if (name.stream().noneMatch(PATH.asPredicate())) {
       return false;
     }
     List<String> full = fullName(name);
-    boolean isFolder = BEFORE_FOLDER.matcher(full.get(full.size() - 2)).matches();
+    String last = name.get(name.size() - 1);
+    // A branch of a table can have a slash.
+    boolean isBranch =
+        last.matches("(branch|tag)_[\\w/-]+")
+            && full.stream().filter(PATH.asPredicate()).count() == 1;
+    if (!isBranch && refuseInHadoopCatalog(full)) {
+      return true;
+    }
+    boolean isFolder =
+        last.contains("/") && BEFORE_FOLDER.matcher(full.get(full.size() - 2)).matches();
     if (isFolder) {
       needs.paths().addRead("delta", List.of(last), Map.of(), user);
     }
     return isFolder;
+  }
+
+  /** Adds the name of a schema. Some commands do not read its first part as a catalog. */
+  void addSchema(List<String> name) {
+    if (name.stream().anyMatch(PATH.asPredicate())) {
+      String current = session.sessionState().catalogManager().currentCatalog().name();
+      refuseInHadoopCatalog(Stream.concat(Stream.of(current), name.stream()).toList());
+      refuseInHadoopCatalog(fullName(name));
+    }
+  }
+
+  /** Iceberg's Hadoop catalog resolves each part of a name as a path. */
+  private boolean refuseInHadoopCatalog(List<String> fullName) {
+    boolean isPath = CatalogAdapter.of(fullName.get(0), session) == CatalogAdapter.ICEBERG_HADOOP;
+    if (isPath) {
+      needs.refuse(
+          "use the name " + String.join(".", fullName) + ", which its catalog would read as a path",
+          user);
+    }
+    return isPath;
   }
 
   /** Returns whether a text has the form {@code catalog.schema.name}. */

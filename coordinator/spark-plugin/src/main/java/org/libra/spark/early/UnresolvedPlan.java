@@ -8,6 +8,7 @@ import java.util.Optional;
 import org.apache.hadoop.fs.Path;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedFunction;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedNamespace;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedTable;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedTableOrView;
@@ -23,6 +24,7 @@ import org.apache.spark.sql.catalyst.plans.logical.UnresolvedDataSource;
 import org.apache.spark.sql.catalyst.streaming.WriteToStreamStatement;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.command.SetNamespaceCommand;
 import org.apache.spark.sql.execution.datasources.CreateTable;
 import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.util.CaseInsensitiveStringMap;
@@ -124,6 +126,10 @@ final class UnresolvedPlan {
           isWrite ? Right.MODIFY : right);
     } else if (node instanceof UnresolvedIdentifier object) {
       names.addIfFolder(CollectionConverters.asJava(object.nameParts()));
+    } else if (node instanceof UnresolvedNamespace schema) {
+      names.addSchema(CollectionConverters.asJava(schema.multipartIdentifier()));
+    } else if (node instanceof SetNamespaceCommand use) {
+      names.addSchema(CollectionConverters.asJava(use.namespace()));
     } else if (node instanceof UnresolvedTable table) {
       names.addMetadata(CollectionConverters.asJava(table.multipartIdentifier()), right);
     } else if (node instanceof UnresolvedTableOrView table) {

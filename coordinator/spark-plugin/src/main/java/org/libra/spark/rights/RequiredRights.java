@@ -626,6 +626,7 @@ public final class RequiredRights {
     Demand demand = right == Right.CREATE ? toCreate(command) : new Demand(right, false);
     needs.addAll(GlobalTempViews.toRun(command, caller, session));
     if (addDeltaCommand(command, name, demand, caller) || dropsMissingSchema(command)) {
+      addAll(command.expressions(), caller);
       return;
     }
     addFields(command, demand, caller);

@@ -166,11 +166,6 @@ public record RightsCheck(SparkSession session) implements PlanRule {
 
   /** Checks a plan just after its analysis. */
   public static void checkAnalyzedPlan(LogicalPlan plan, SparkSession session) {
-    // After it has inlined a WITH clause, Spark checks the subqueries of views again. Only the
-    // whole plan has the view's owner.
-    if (plan.origin().objectType().contains("VIEW") && CallStack.isCheckingSubquery()) {
-      return;
-    }
     Grants grants = Grants.current();
     if (grants.requiresRightsCheck(Caller.current())) {
       if (plan instanceof SetCommand set && set.kv().exists(it -> it._2().isDefined())) {
@@ -354,11 +349,12 @@ public record RightsCheck(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Returns whether Spark is analyzing the query inside a view. Checking it now would use the
+   * Returns whether Spark may be analyzing the query inside a view. Checking it now would use the
    * caller's rights instead of the owner's, so it is checked later, as part of the whole plan.
    */
   private static boolean isInsideView() {
-    return CallStack.isInViewResolution();
+    // After it has inlined a WITH clause, Spark checks the subqueries of views once more.
+    return CallStack.isInViewResolution() || CallStack.isCheckingSubquery();
   }
 
   /**

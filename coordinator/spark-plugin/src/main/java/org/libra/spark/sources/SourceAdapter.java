@@ -30,9 +30,11 @@ public enum SourceAdapter {
   ICEBERG {
     @Override
     public List<String> locations(String key, String value) {
-      // Without a slash, it is the name of a table. The suffix selects a branch or a metadata
+      // Without a slash, it is the name of a table, unless a catalog could make a path of it. The
+      // suffix selects a branch or a metadata
       // table.
-      return key.equals("path") && value.contains("/")
+      return key.equals("path")
+              && (value.contains("/") || value.contains("`..`") || value.contains("${"))
           ? List.of(value.replaceFirst("#[^#/]*$", ""))
           : List.of();
     }
