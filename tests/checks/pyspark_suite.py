@@ -8,7 +8,7 @@ other's files.
 
 SPARK_HOME is the installed Spark (pyspark 4.3.0): its python/lib/pyspark.zip has the tests and their client.
 PYTHON needs what that client imports: grpcio, grpcio-status, pandas, protobuf, pyarrow and zstandard.
-~/.cache/libra/test-clients/bin/python has them after `tests/run`.
+~/.cache/libra/test-clients/bin/python has them after `tests/run`. LIBRA_TOKEN is sent, if it is set.
 
 --only is a pattern for names like client.test_artifact. By default all modules run, except for the slowest: Python
 functions, streaming and plots. Some tests fail directly too: they need Spark's JVM or files of its source tree.
@@ -89,6 +89,8 @@ def pretend_local(port):
     remote = SparkSession.Builder.remote
     SparkSession.Builder.remote = lambda self, url: remote(self, re.sub(r"^local\[.*", "sc://localhost", url))
     DefaultChannelBuilder.default_port = staticmethod(lambda: port)
+    if "LIBRA_TOKEN" in os.environ:
+        DefaultChannelBuilder.metadata = lambda self: [("authorization", f"Bearer {os.environ['LIBRA_TOKEN']}")]
     connectutils.ReusedMixedTestCase = Mixed
 
 
@@ -100,13 +102,13 @@ def run_here(module, port, results):
     tests.run(Report(results))
 
 
-def run(module, port, folder, seconds):
+def run(module, port, folder, seconds, python=sys.executable):
     """Runs one module in a process of its own; returns {test: verdict}."""
     results, log = folder / "results", folder / "log"
     results.write_text("")
     settings = {"PYTHONPATH": str(folder), "SPARK_CONNECT_TESTING_REMOTE": "sc://localhost"}
     settings["SPARK_SKIP_CONNECT_COMPAT_TESTS"] = "1"  # there is no JVM in the process
-    command = [sys.executable, __file__, "--here", module, str(port), results]
+    command = [python, __file__, "--here", module, str(port), results]
     with log.open("w") as out:
         try:
             subprocess.run(command, cwd=folder, env=os.environ | settings, stdout=out, stderr=out,

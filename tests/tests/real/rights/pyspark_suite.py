@@ -1,47 +1,48 @@
 """PySpark's own Connect tests of the catalog, the reader and the writer, for a user who has the privileges for them.
 
-Bob has no CODE. The tests come from the Spark under test. Some of them fail on any remote server, for example because
-their data is not in the package. So each test that fails for Bob must also fail for an administrator, whom no check stops.
+Some of them fail on any remote server, for example because their data is not in the package. So each test that fails for
+Bob must also fail for an administrator, whom no check stops.
 """
 
-import json
 import os
-import subprocess
-import sys
+import runpy
 import tempfile
+import zipfile
 from pathlib import Path
 
+import pyspark
 from libra_kit import equal
-from libra_kit.users import remote, rest
+from libra_kit.users import CONNECT, TOKENS, rest
 
-MODULES = [f"pyspark.sql.tests.connect.test_parity_{name}" for name in ("catalog", "readwriter", "datasources")]
-
-# PySpark's tests expect a JVM in their own process, unless the package is the client-only one.
-RUNNER = """
-import json, sys, unittest
-import pyspark.util
-pyspark.util._is_remote_only = True
-result = unittest.TextTestRunner().run(unittest.defaultTestLoader.loadTestsFromNames(sys.argv[2:]))
-failed = {getattr(test, "test_case", test).id(): error for test, error in result.errors + result.failures}
-with open(sys.argv[1], "w") as file:
-    json.dump([result.testsRun - len(result.skipped) - len(failed), failed], file)
-"""
+MODULES = ["test_parity_catalog", "test_parity_readwriter", "test_parity_datasources", "test_connect_readwriter"]
+SUITE = runpy.run_path(str(Path(__file__).parents[3] / "checks/pyspark_suite.py"))
+SPARK_HOME = Path(pyspark.__file__).parent
+PYTHON = f"{os.environ['LIBRA_TEST_CLIENTS']}/bin/python"
 
 
 def run(user, names, folder):
-    """Returns the number of tests that have passed, and the errors of the others by name."""
-    libraries = os.pathsep.join(map(str, Path(os.environ["SPARK_HOME"], "python/lib").glob("*.zip")))
-    variables = {"PYTHONPATH": libraries, "TMPDIR": folder, "SPARK_CONNECT_TESTING_REMOTE": remote(user)}
-    report = Path(folder, "report.json")
-    subprocess.run([sys.executable, "-c", RUNNER, report, *names], env=os.environ | variables, cwd=folder, check=True)
-    return json.loads(report.read_text())
+    """Returns the verdict of each test in these modules, or with these names."""
+    os.environ.update(SPARK_HOME=str(SPARK_HOME), TMPDIR=folder, LIBRA_TOKEN=TOKENS[user])
+    verdicts = {}
+    for name in names:
+        verdicts |= SUITE["run"](name, CONNECT.split(":")[1], Path(folder), 1800, PYTHON)
+    return verdicts
+
+
+def failed(verdicts):
+    return {name: verdict for name, verdict in verdicts.items() if verdict.startswith("failed")}
 
 
 with tempfile.TemporaryDirectory() as files:
+    zipfile.ZipFile(SPARK_HOME / "python/lib/pyspark.zip").extractall(files)
     for privilege in ("CREATE ON CATALOG spark_catalog", f"PATH ON '{files}'"):
         rest("admin")(f"GRANT {privilege} TO bob")
-    passed, failed = run("bob", MODULES, files)
-    _, failed_for_admin = run("admin", failed, files)
-    print(f"{passed} passed, {len(failed)} failed, and {len(failed_for_admin)} of those fail for an administrator too")
-    equal({name: error[-600:] for name, error in failed.items() if name not in failed_for_admin}, {})
-    assert passed >= 30, f"only {passed} tests have passed: {failed}"
+    of_bob = run("bob", MODULES, files)
+    print("without CODE:", SUITE["counts"](of_bob), *failed(of_bob).items(), sep="\n", flush=True)
+    rest("admin")("GRANT CODE TO bob")
+    of_bob |= run("bob", [name for name, verdict in of_bob.items() if "may not run code" in verdict], files)
+    of_admin = run("admin", failed(of_bob), files)
+    print("with CODE:", SUITE["counts"](of_bob), "the rest, as an administrator:", *of_admin.items(), sep="\n")
+    equal({name: verdict for name, verdict in failed(of_bob).items() if name not in failed(of_admin)}, {})
+    for module in MODULES:
+        assert any(name.startswith(module) and verdict == "passed" for name, verdict in of_bob.items()), module
