@@ -35,7 +35,8 @@ def failed(verdicts):
 
 with tempfile.TemporaryDirectory() as files:
     zipfile.ZipFile(SPARK_HOME / "python/lib/pyspark.zip").extractall(files)
-    for privilege in ("CREATE ON CATALOG spark_catalog", f"PATH ON '{files}'"):
+    # Functions have no owner, so only the owner of their schema can drop them.
+    for privilege in ("CREATE ON CATALOG spark_catalog", "OWN ON SCHEMA default", f"PATH ON '{files}'"):
         rest("admin")(f"GRANT {privilege} TO bob")
     of_bob = run("bob", MODULES, files)
     print("without CODE:", SUITE["counts"](of_bob), *failed(of_bob).items(), sep="\n", flush=True)
