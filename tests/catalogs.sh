@@ -58,7 +58,8 @@ nessie.catalog.default-warehouse=w
 nessie.catalog.warehouses.w.location=s3://lake/
 END
 printf 'nessie.catalog.service.s3.default-options.%s\n' endpoint=http://127.0.0.1:9000 region=us-east-1 path-style-access=true \
-  auth-type=APPLICATION_GLOBAL >>config/application.properties
+  auth-type=APPLICATION_GLOBAL sts-endpoint=http://127.0.0.1:9000 client-iam.enabled=true \
+  client-iam.assume-role=arn:aws:iam::123456789012:role/spark >>config/application.properties
 AWS_ACCESS_KEY_ID=minioadmin AWS_SECRET_ACCESS_KEY=minioadmin "$programs/java" "${quick[@]}" -jar "$nessie" >19120.log 2>&1 &
 
 for port in 5432 8181 9083 9000 19120; do

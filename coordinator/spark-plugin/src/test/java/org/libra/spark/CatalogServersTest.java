@@ -25,7 +25,8 @@ class CatalogServersTest extends CatalogConformance {
           "",
           ICEBERG,
           "type=rest",
-          "uri=http://127.0.0.1:19120/iceberg");
+          "uri=http://127.0.0.1:19120/iceberg",
+          "header.X-Iceberg-Access-Delegation=vended-credentials");
 
   @Override
   List<Subject> subjects(Path folder) {
