@@ -5,6 +5,7 @@ Bob must also fail for an administrator, whom no check stops.
 """
 
 import os
+import re
 import runpy
 import tempfile
 import zipfile
@@ -15,8 +16,8 @@ from libra_kit import equal
 from libra_kit.users import CONNECT, TOKENS, rest
 
 MODULES = ["test_parity_catalog", "test_parity_readwriter", "test_parity_datasources", "test_connect_readwriter"]
-# No privilege allows a locked setting.
-LOCKED = "bob may not set spark.sql.path.enabled"
+# No privilege allows a locked setting, and the tests of JDBC draw random URLs.
+NOT_GRANTABLE = re.compile("bob may not (set spark.sql.path.enabled|use the data source jdbc:derby:memory:)")
 SUITE = runpy.run_path(str(Path(__file__).parents[3] / "checks/pyspark_suite.py"))
 SPARK_HOME = Path(pyspark.__file__).parent
 PYTHON = f"{os.environ['LIBRA_TEST_CLIENTS']}/bin/python"
@@ -32,7 +33,7 @@ def run(user, names, folder):
 
 
 def failed(verdicts):
-    return {name: verdict for name, verdict in verdicts.items() if verdict.startswith("failed") and LOCKED not in verdict}
+    return {name: verdict for name, verdict in verdicts.items() if verdict.startswith("failed") and not NOT_GRANTABLE.search(verdict)}
 
 
 with tempfile.TemporaryDirectory() as files:
