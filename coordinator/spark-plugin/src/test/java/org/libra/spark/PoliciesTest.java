@@ -25,6 +25,7 @@ import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.nodes.NullOnError;
 import org.libra.spark.rights.RightsCheck;
@@ -39,9 +40,14 @@ class PoliciesTest {
   @BeforeAll
   static void start(@TempDir Path warehouse) {
     // A setting of the server, because a session may not choose its catalog.
-    System.setProperty(CATALOG_KEY, FailingCatalog.class.getName());
-    server = new ServerWithRights(warehouse);
-    System.clearProperty(CATALOG_KEY);
+    server =
+        new ServerWithRights(
+            warehouse,
+            Map.of(
+                CATALOG_KEY,
+                FailingCatalog.class.getName(),
+                CatalogAdapter.adapterKey("spark_catalog"),
+                CatalogAdapter.HIVE.label()));
     admin = server.session("admin");
     bob = server.session("bob");
     admin.run(

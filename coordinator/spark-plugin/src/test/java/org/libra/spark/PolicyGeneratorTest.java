@@ -8,10 +8,12 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Random;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.BiFunction;
 import java.util.function.BiPredicate;
@@ -37,6 +39,9 @@ import org.libra.spark.settings.SettingRules;
  * without_fixes.py} of the scenario {@code policies} shows that they find faults.
  */
 class PolicyGeneratorTest {
+  /** The cases of a round share their policies and DDL, which cost more than a query. */
+  private static final int CASES_IN_ROUND = 5;
+
   private static final List<String> READERS = List.of("bob", "carol", "eve");
 
   /** The files have more columns than the tables at first, so DDL needs to write no rows. */
@@ -128,6 +133,7 @@ class PolicyGeneratorTest {
   private final Random dice = new Random(Long.parseUnsignedLong(variable("SEED", "1")));
   private final Map<String, Session> sessions = new HashMap<>();
   private final Map<String, Integer> counts = new TreeMap<>();
+  private final Set<String> views = new HashSet<>();
   private final List<String> steps = new ArrayList<>();
   private final List<Change> allSettings = new ArrayList<>();
 
@@ -158,10 +164,8 @@ class PolicyGeneratorTest {
             "NO_CODEGEN");
     try (ServerWithRights server = new ServerWithRights(warehouse, cheap)) {
       prepare(server);
-      for (int number = 1; number <= cases; number++) {
-        steps.clear();
-        steps.add("Difference in case " + number);
-        new Case().play();
+      for (int first = 1; first <= cases; first += CASES_IN_ROUND) {
+        new Round().play(first);
       }
     }
     System.out.println(cases + " cases: " + counts);
@@ -172,6 +176,7 @@ class PolicyGeneratorTest {
     Stream.of("admin", "alice", "bob", "carol", "eve")
         .forEach(it -> sessions.put(it, server.session(it)));
     server.grant("CREATE", "default", "everyone");
+    server.grant("SELECT", "default.pay", "bob");
     server.grant("PATH", "file:" + warehouse, "alice");
     FILES.forEach(
         (table, query) -> {
@@ -229,34 +234,47 @@ class PolicyGeneratorTest {
     counts.merge(what, 1, Integer::sum);
   }
 
-  private final class Case {
+  private final class Round {
     final Condition filter = drawCondition();
     final Mask mask = draw(MASKS);
-    final List<String> filtered = drawUsers();
+    final List<String> filtered = dice.nextInt(4) == 0 ? List.of() : drawUsers();
     final List<String> masked = drawUsers();
-    final List<Runnable> undo = new ArrayList<>();
-
-    /** The owners of the views from the table outwards, and last the reader. */
-    final List<String> chain = new ArrayList<>(List.of("alice", "bob", "carol", "eve"));
-
-    String source = "pay";
-    boolean mayRefuse;
+    boolean mayBeBroken;
     boolean hasOddSettings;
 
-    void play() {
+    void play(int first) {
+      steps.clear();
       createPolicy("f", "ROW FILTER (" + filter.sql + ")", filtered);
       createPolicy("m", "COLUMN MASK ssn USING (" + mask.sql + ")", masked);
-      createViews();
-      for (int i = dice.nextInt(4); i < 2; i++) {
-        changeTable(draw(DDL));
+      Ddl ddl = draw(DDL);
+      int beforeDdl = dice.nextInt(2 * CASES_IN_ROUND);
+      for (int i = 0; i < CASES_IN_ROUND; i++) {
+        if (i == beforeDdl) {
+          create(ddl.table, COLUMNS.get(ddl.table).replace(ddl.from, ddl.to));
+          mayBeBroken = Pattern.compile(ddl.breaks).matcher(filter.sql + mask.sql).find();
+          count("changed tables");
+        }
+        playCase(first + i);
       }
+      if (beforeDdl < CASES_IN_ROUND) {
+        create(ddl.table, COLUMNS.get(ddl.table));
+      }
+    }
+
+    void playCase(int number) {
+      int ofRound = steps.size();
+      List<String> chain = drawChain();
+      String source = viewFor(chain);
       Session reader = sessions.get(chain.get(chain.size() - 1));
-      // Alice needs no view to read her table, so the views below hers restrict nobody.
-      chain.subList(0, chain.indexOf("alice") + 1).clear();
+      // Alice and Bob need no view to read the table, so the views below theirs restrict nobody.
+      chain.subList(0, Math.max(chain.indexOf("alice"), chain.indexOf("bob"))).clear();
+      SQLConf settings = reader.spark().sessionState().conf();
+      Map<String, String> before = new HashMap<>(settings.settings());
       changeSettings(reader);
-      compare(reader);
-      Collections.reverse(undo);
-      undo.forEach(Runnable::run);
+      compare(reader, source, chain, "Difference in case " + number);
+      settings.clear();
+      settings.settings().putAll(before);
+      steps.subList(ofRound, steps.size()).clear();
     }
 
     void createPolicy(String name, String body, List<String> users) {
@@ -270,53 +288,46 @@ class PolicyGeneratorTest {
       run("alice", "CREATE OR REPLACE POLICY %s ON pay %s %s".formatted(name, body, whom));
     }
 
-    void createViews() {
+    /** Returns the owners of the views from the table outwards, and last the reader. */
+    List<String> drawChain() {
+      String first = draw(List.of("alice", "bob", "bob"));
+      List<String> chain = new ArrayList<>(READERS);
+      chain.remove(first);
       Collections.shuffle(chain, dice);
-      chain.subList(draw(List.of(1, 1, 2, 3)), chain.size()).clear();
-      if (chain.get(chain.size() - 1).equals("alice")) {
-        chain.add(draw(READERS.stream().filter(it -> !chain.contains(it)).toList()));
-      }
-      for (String user : chain) {
-        String object = source;
-        run("admin", "GRANT SELECT ON " + object + " TO " + user);
-        undo.add(() -> run("admin", "REVOKE SELECT ON " + object + " FROM " + user));
-        if (chain.indexOf(user) < chain.size() - 1) {
-          source = "of_" + user;
-          run(user, "CREATE VIEW " + source + " AS SELECT id, ssn FROM " + object);
-          undo.add(() -> run(user, "DROP VIEW of_" + user));
-          count("views");
-        }
-      }
+      chain.add(0, first);
+      return chain.subList(0, Math.max(1 + dice.nextInt(3), first.equals("alice") ? 2 : 1));
     }
 
-    void changeTable(Ddl ddl) {
-      create(ddl.table, COLUMNS.get(ddl.table).replace(ddl.from, ddl.to));
-      undo.add(() -> create(ddl.table, COLUMNS.get(ddl.table)));
-      mayRefuse |= Pattern.compile(ddl.breaks).matcher(filter.sql + mask.sql).find();
-      count("changed tables");
+    /** Returns what the last user reads. A view stays for later cases. */
+    String viewFor(List<String> chain) {
+      String source = "pay";
+      for (String owner : chain.subList(0, chain.size() - 1)) {
+        String view = source + "_of_" + owner;
+        if (views.add(view)) {
+          run(owner, "CREATE VIEW " + view + " AS SELECT id, ssn FROM " + source);
+          run(owner, "GRANT SELECT ON " + view + " TO everyone");
+        }
+        source = view;
+      }
+      return source;
     }
 
     void changeSettings(Session reader) {
       hasOddSettings = dice.nextInt(3) == 0;
       List<Change> changes = new ArrayList<>(USUAL_SETTINGS);
       changes.removeIf(it -> dice.nextInt(4) > 0);
-      for (int i = 0; hasOddSettings && i < 40; i++) {
+      for (int i = 0; hasOddSettings && i < 120; i++) {
         changes.add(draw(allSettings));
       }
       SQLConf settings = reader.spark().sessionState().conf();
-      Map<String, String> before = new HashMap<>(settings.settings());
       changes.forEach(it -> settings.setConfString(it.key(), it.value()));
       steps.add(reader.user() + ": " + changes.stream().map(Change::sql).toList());
-      undo.add(
-          () -> {
-            settings.clear();
-            settings.settings().putAll(before);
-          });
     }
 
-    void compare(Session reader) {
+    void compare(Session reader, String source, List<String> chain, String title) {
       List<String> maskedUsers = chain.stream().filter(masked::contains).toList();
-      mayRefuse |= maskedUsers.size() > 1 && mask.sql.contains("current_user");
+      boolean mayRefuse =
+          mayBeBroken || (maskedUsers.size() > 1 && mask.sql.contains("current_user"));
       Map<Integer, String> rows = new TreeMap<>();
       for (int id : List.of(0, 1, 2, 3, 4, 5)) {
         if (chain.stream().filter(filtered::contains).allMatch(it -> filter.holds.test(it, id))) {
@@ -348,7 +359,12 @@ class PolicyGeneratorTest {
       assertEquals(
           expected,
           outcome,
-          () -> String.join("\n", steps) + "\n" + sessions.get("alice").attempt("SHOW POLICIES"));
+          () ->
+              title
+                  + "\n"
+                  + String.join("\n", steps)
+                  + "\n"
+                  + sessions.get("alice").attempt("SHOW POLICIES"));
       count(rows.isEmpty() ? "without rows" : "with rows");
     }
 
