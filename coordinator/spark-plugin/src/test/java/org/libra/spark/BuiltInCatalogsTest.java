@@ -66,4 +66,26 @@ class BuiltInCatalogsTest extends CatalogConformance {
     fails("bob", "SELECT * FROM chosen", "");
     assertEquals("", run("bob", "SELECT * FROM plain" + other));
   }
+
+  @Test
+  void copyingOrChangingTheOptionsOfAJdbcTableNeedsItsUrl() {
+    String url = "jdbc:derby:memory:conformance";
+    String copy = "CREATE TABLE hr.copy LIKE hr.linked";
+    String change = "ALTER TABLE hr.linked SET SERDEPROPERTIES (dbtable = 'other')";
+    use(subjects.get(1));
+    use(subjects.get(0));
+    run(
+        "admin",
+        "CREATE TABLE hr.linked USING jdbc OPTIONS (url '" + url + "', dbtable '\"hr\".\"pay\"')",
+        "GRANT CREATE ON SCHEMA hr TO lou",
+        "GRANT OWN ON hr.linked TO lou");
+    denied("lou", copy, copy + " USING jdbc", change);
+    run(
+        "lou",
+        "CREATE TABLE hr.shape LIKE hr.linked USING parquet",
+        "ALTER TABLE hr.linked SET SERDEPROPERTIES (fetchSize = '5')");
+    denied("lou", "CREATE TABLE hr.copy LIKE hr.shape USING jdbc");
+    server.grant("PATH", url, "lou");
+    run("lou", copy, change);
+  }
 }

@@ -258,6 +258,40 @@ abstract class CatalogConformance {
 
   @ParameterizedTest
   @MethodSource("all")
+  void modifyIsEnoughToWrite(Subject catalog) {
+    assumeTrue(use(catalog));
+    run("alice", "CREATE TABLE $c.hr.log (id INT) $using", "GRANT ALL ON $c.hr.log TO clerk");
+    String write =
+        catalog.using().contains("delta")
+            ? "DELETE FROM $c.hr.log WHERE id = 1"
+            : "INSERT INTO $c.hr.log VALUES (1)";
+    fails("analyst", write, "GRANT MODIFY");
+    run("clerk", write);
+  }
+
+  @ParameterizedTest
+  @MethodSource("all")
+  void secondObjectCannotTakeAName(Subject catalog) {
+    assumeTrue(use(catalog) && catalog.hasViews());
+    // In place of Spark's catalog, Iceberg keeps a CSV table apart from its own tables and views.
+    String other = catalog.name().equals("spark_catalog") ? "USING csv" : "$using";
+    run(
+        "alice",
+        "CREATE TABLE $c.hr.held (id INT) " + other,
+        "CREATE VIEW $c.hr.shown AS SELECT 1 AS id",
+        "CREATE VIEW IF NOT EXISTS $c.hr.shown AS SELECT 1 AS id");
+    run(
+        "bob",
+        "CREATE TABLE $c.hr.one (id INT) $using",
+        "CREATE TABLE $c.hr.two (id INT) " + other);
+    fails("bob", "ALTER TABLE $c.hr.one RENAME TO hr.held", "");
+    fails("bob", "ALTER TABLE $c.hr.two RENAME TO hr.shown", "");
+    fails("bob", "CREATE TABLE $c.hr.shown (id INT) " + other, "");
+    fails("bob", "CREATE VIEW $c.hr.held AS SELECT 1 AS id", "");
+  }
+
+  @ParameterizedTest
+  @MethodSource("all")
   void twinInKindIsAnotherObject(Subject catalog) {
     use(catalog);
     server.grant(new GrantMessages.Grant("SELECT", "SCHEMA", name("hr.pay"), "eve"));

@@ -4,6 +4,7 @@ import io.unitycatalog.spark.UCSingleCatalog;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import org.junit.jupiter.api.Assertions;
 import org.junit.jupiter.api.Test;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.NeedsLake;
@@ -67,5 +68,34 @@ class LakeCatalogsTest extends CatalogConformance {
     run("admin", "CREATE TABLE " + table + " (id INT) $using");
     run("analyst", "SELECT * FROM " + table);
     denied("analyst", "DELETE FROM " + table);
+  }
+
+  @Test
+  void tagMayHaveADot() {
+    use(subjects.get(2));
+    run("alice", "ALTER TABLE $c.hr.pay CREATE TAG `v1.0`", "TABLE $c.hr.pay.`tag_v1.0`");
+    denied("bob", "TABLE $c.hr.pay.`tag_v1.0`", "CREATE TABLE $c.hr.new.`tag_v1.0` (id INT)");
+  }
+
+  @Test
+  void newNameMayBeginWithTheCatalog() {
+    use(subjects.get(2));
+    run("bob", "CREATE TABLE $c.hr.draft (id INT)");
+    // Libra lets it pass. Unlike Iceberg's catalog for Hive, this one does not accept the form.
+    fails("bob", "ALTER TABLE $c.hr.draft RENAME TO $c.hr.done", "Namespace does not exist");
+    denied("bob", "ALTER TABLE $c.hr.draft RENAME TO $c.other.done");
+  }
+
+  @Test
+  void tableNamedLikeAReferenceShowsNoPolicyOfAnother() {
+    use(subjects.get(2));
+    run(
+        "alice",
+        "CREATE TABLE $c.hr.plan (id INT)",
+        "CREATE POLICY p ON $c.hr.plan ROW FILTER (id = 4711) TO carol");
+    run("bob", "CREATE TABLE $c.hr.`plan@a` (id INT)");
+    Assertions.assertEquals("", run("bob", "SHOW POLICIES ON $c.hr.`plan@a`"));
+    Assertions.assertTrue(run("alice", "SHOW POLICIES ON $c.hr.plan").contains(SECRET));
+    run("alice", "DROP POLICY p ON $c.hr.plan");
   }
 }

@@ -220,7 +220,11 @@ public final class PolicyStatements extends StatementParser {
     if (user.isAdmin()) {
       return true;
     }
-    List<Securable> tables = new ObjectNames(session).spellings(policy.table());
+    // A table named pay@a gets the policies of pay, which can have another owner.
+    List<Securable> tables =
+        new ObjectNames(session)
+            .spellings(
+                Securable.catalogObject(Securable.Kind.TABLE, policy.table().policyKey(), null));
     return (tables.isEmpty() ? List.of(policy.table()) : tables)
         .stream()
             .allMatch(

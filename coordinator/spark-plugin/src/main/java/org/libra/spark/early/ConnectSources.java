@@ -14,7 +14,9 @@ import org.apache.spark.connect.proto.WriteOperation;
 import org.apache.spark.connect.proto.WriteOperationV2;
 import org.apache.spark.connect.proto.WriteStreamOperationStart;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.connect.common.DataTypeProtoConverter;
 import org.apache.spark.sql.internal.SQLConf;
+import org.apache.spark.sql.types.DataType;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -53,7 +55,7 @@ final class ConnectSources {
     } else if (message instanceof WriteOperationV2 write) {
       check = it -> it.addOptions(write.getOptionsMap());
     } else if (message instanceof Parse parse) {
-      check = it -> it.addOptions(parse.getOptionsMap());
+      check = it -> it.add(parse);
     } else if (message instanceof SetCurrentDatabase use) {
       check = it -> it.parse(use.getDbName()).ifPresent(it.names::addSchema);
     } else if (message instanceof RefreshByPath refresh) {
@@ -74,7 +76,7 @@ final class ConnectSources {
   private void add(WriteOperation write) {
     if (!write.hasTable()) {
       List<String> paths = write.hasPath() ? List.of(write.getPath()) : List.of();
-      needs.paths().addWrite(orDefault(write.getSource()), paths, write.getOptionsMap(), caller);
+      addWrite(orDefault(write.getSource()), paths, write.getOptionsMap());
       return;
     }
     addOptions(write.getOptionsMap());
@@ -101,13 +103,29 @@ final class ConnectSources {
           }
         });
     if (stream.hasTableName()) {
-      addOptions(options);
+      // No plan has the options of a sink.
+      options.forEach((key, value) -> needs.paths().addOption(key, value, caller));
       // The sink creates its log in the table's folder, so SELECT is not enough.
       parse(stream.getTableName()).ifPresent(it -> names.addSink(it, options.keySet()));
     } else if (!stream.hasForeachBatch() && !stream.hasForeachWriter()) {
       List<String> paths = stream.hasPath() ? List.of(stream.getPath()) : List.of();
-      needs.paths().addWrite(orDefault(stream.getFormat()), paths, options, caller);
+      addWrite(orDefault(stream.getFormat()), paths, options);
     }
+  }
+
+  private void add(Parse parse) {
+    addOptions(parse.getOptionsMap());
+    String text = parse.getSchema().getUnparsed().getDataTypeString();
+    if (text.strip().startsWith("{")) {
+      needs.paths().addDefaults(DataType.fromJson(text), caller);
+    } else if (parse.getSchema().hasStruct()) {
+      needs.paths().addDefaults(DataTypeProtoConverter.toCatalystType(parse.getSchema()), caller);
+    }
+  }
+
+  private void addWrite(String format, List<String> paths, Map<String, String> options) {
+    needs.paths().addWrite(format, paths, options, caller);
+    names.addTableOfSource(format, paths, options, Right.MODIFY);
   }
 
   private Optional<List<String>> parse(String table) {

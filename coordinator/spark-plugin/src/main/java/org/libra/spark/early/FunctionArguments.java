@@ -4,9 +4,13 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import org.apache.commons.lang3.StringUtils;
+import org.apache.spark.sql.catalyst.analysis.ExpressionWithUnresolvedIdentifier;
+import org.apache.spark.sql.catalyst.analysis.Star;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedFunction;
 import org.apache.spark.sql.catalyst.expressions.CreateMap;
+import org.apache.spark.sql.catalyst.expressions.CsvToStructs;
 import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.JsonToStructs;
 import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.unsafe.types.UTF8String;
@@ -16,6 +20,7 @@ import org.libra.spark.grants.Locations;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.rights.RequiredRights;
+import org.libra.spark.sources.ColumnDefaults;
 import org.libra.spark.sources.SourceAdapter;
 import scala.collection.immutable.Seq;
 import scala.jdk.javaapi.CollectionConverters;
@@ -44,9 +49,12 @@ final class FunctionArguments {
   void add(UnresolvedFunction function) {
     String name = builtInName(function);
     Seq<Expression> arguments = function.arguments();
-    if (OPTIONS.containsKey(name) && arguments.size() > OPTIONS.get(name)) {
+    boolean isProtobuf = name.matches("(from|to)_protobuf");
+    if ((isProtobuf || OPTIONS.containsKey(name)) && arguments.size() > 2 && hasStar(function)) {
+      addComputed(name);
+    } else if (OPTIONS.containsKey(name) && arguments.size() > OPTIONS.get(name)) {
       addOptions(name, arguments.apply(OPTIONS.get(name)));
-    } else if (name.matches("(from|to)_protobuf") && arguments.size() > DESCRIPTOR) {
+    } else if (isProtobuf && arguments.size() > DESCRIPTOR) {
       Expression descriptor = arguments.apply(DESCRIPTOR);
       if (!(descriptor instanceof Literal || isMap(descriptor))) {
         addComputed(name);
@@ -56,11 +64,35 @@ final class FunctionArguments {
     }
   }
 
+  /** Adds the schema of {@code from_json} or {@code from_csv}, once Spark has computed it. */
+  void addSchema(Expression expression) {
+    if (expression instanceof JsonToStructs || expression instanceof CsvToStructs) {
+      needs.paths().addDefaults(expression.dataType(), user);
+    } else if (expression instanceof ExpressionWithUnresolvedIdentifier clause) {
+      addIdentifier(clause.identifierExpr());
+    }
+  }
+
+  /** Spark evaluates an IDENTIFIER clause before {@link #addSchema} can see a schema in it. */
+  void addIdentifier(Expression name) {
+    if (name.exists(ColumnDefaults::mayParseWithDefaults)) {
+      needs.needCodeTo(
+          "use a schema that is no DDL literal in an IDENTIFIER clause",
+          "Its default values could read any file",
+          user);
+    }
+  }
+
+  /** A star stands for any number of arguments, so the positions of the others are unknown. */
+  private static boolean hasStar(Expression call) {
+    return call.children().exists(it -> it instanceof Star);
+  }
+
   private void addOptions(String function, Expression options) {
     if (options instanceof Literal it && it.value() == null) {
       return;
     }
-    if (!isMap(options)) {
+    if (!isMap(options) || hasStar(options)) {
       addComputed(function);
       return;
     }

@@ -87,6 +87,18 @@ final class UnresolvedNames {
     }
   }
 
+  /** Iceberg's reader and writer take a path without a slash for the name of a table. */
+  void addTableOfSource(
+      String format, List<String> paths, Map<String, String> options, Right right) {
+    if (Source.named(format, session).adapter() == SourceAdapter.ICEBERG) {
+      Stream.concat(
+              paths.stream(),
+              options.keySet().stream().filter("path"::equalsIgnoreCase).map(options::get))
+          .filter(path -> path != null && !path.contains("/"))
+          .forEach(path -> parse(path).ifPresent(name -> addTable(name, right)));
+    }
+  }
+
   /** Adds a name that a command describes or alters. For Delta, that reads the table's log. */
   void addMetadata(List<String> name, Right right) {
     // Ranger has access types for commands that only the later check can tell apart.

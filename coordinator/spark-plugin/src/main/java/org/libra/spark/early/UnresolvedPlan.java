@@ -6,6 +6,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import org.apache.hadoop.fs.Path;
+import org.apache.spark.sql.catalyst.analysis.PlanWithUnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedFunction;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedIdentifier;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedNamespace;
@@ -112,6 +113,11 @@ final class UnresolvedPlan {
           CollectionConverters.asJava(read.paths()),
           CollectionConverters.asJava(read.options().originalMap()),
           user);
+      names.addTableOfSource(
+          read.format(),
+          CollectionConverters.asJava(read.paths()),
+          CollectionConverters.asJava(read.options().originalMap()),
+          Right.SELECT);
       read.userSpecifiedSchema()
           .foreach(
               schema -> {
@@ -124,6 +130,8 @@ final class UnresolvedPlan {
           CollectionConverters.asJava(table.multipartIdentifier()),
           table.options().asCaseSensitiveMap(),
           isWrite ? Right.MODIFY : right);
+    } else if (node instanceof PlanWithUnresolvedIdentifier clause) {
+      functions.addIdentifier(clause.identifierExpr());
     } else if (node instanceof UnresolvedIdentifier object) {
       names.addIfFolder(CollectionConverters.asJava(object.nameParts()));
     } else if (node instanceof UnresolvedNamespace schema) {
@@ -196,9 +204,11 @@ final class UnresolvedPlan {
   }
 
   private void addFunctions(Expression expression) {
-    if (!expression.containsPattern(TreePattern$.MODULE$.UNRESOLVED_FUNCTION())) {
+    if (!expression.containsPattern(TreePattern$.MODULE$.UNRESOLVED_FUNCTION())
+        && !expression.containsPattern(TreePattern$.MODULE$.TIME_ZONE_AWARE_EXPRESSION())) {
       return;
     }
+    functions.addSchema(expression);
     if (expression instanceof UnresolvedFunction function) {
       functions.add(function);
       if (FunctionArguments.builtInName(function).matches("(try_)?reflect|java_method")) {

@@ -135,6 +135,27 @@ public final class ObjectNames {
   }
 
   /**
+   * Like {@link #newName}, for a name that may begin with the table's catalog. Iceberg's catalogs
+   * for Hive and Nessie remove that part. The others take it for a schema, which must exist.
+   */
+  public List<Securable> possibleNewNames(RenameTable rename, Securable old) {
+    Securable literal = newName(rename, old);
+    List<String> name = new ArrayList<>(literal.name());
+    CatalogPlugin catalog = Catalogs.get(name.get(0), session);
+    if (name.size() < 4
+        || !name.get(1).equalsIgnoreCase(name.get(0))
+        || !CatalogAdapter.of(catalog).isIceberg()) {
+      return List.of(literal);
+    }
+    name.remove(1);
+    Securable shortened = object(Securable.Kind.TABLE, name);
+    return ((SupportsNamespaces) catalog)
+            .namespaceExists(Catalogs.namespace(literal.parent().name()))
+        ? List.of(shortened, literal)
+        : List.of(shortened);
+  }
+
+  /**
    * Returns the existing objects of this kind whose names equal this one but for their case. In a
    * catalog that ignores case, that is the object itself, whether it exists or not.
    */

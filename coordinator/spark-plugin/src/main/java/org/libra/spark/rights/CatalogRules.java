@@ -11,15 +11,19 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.TableIdentifier;
 import org.apache.spark.sql.catalyst.analysis.ResolvedTable;
 import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
+import org.apache.spark.sql.catalyst.catalog.SessionCatalog;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.TableSpec;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.connector.catalog.CatalogPlugin;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.connector.catalog.ViewCatalog;
+import org.apache.spark.sql.execution.command.AlterTableRenameCommand;
 import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.catalogs.NameRules;
 import org.libra.spark.catalogs.TableEntries;
@@ -31,6 +35,7 @@ import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.ObjectNames;
+import org.libra.spark.owners.TableObjects;
 import org.libra.spark.sources.Source;
 import org.libra.spark.sources.SourceAdapter;
 import scala.Option;
@@ -41,12 +46,18 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class CatalogRules {
   private static final Pattern QUOTES = Pattern.compile("['\"`\\\\]");
 
+  /** Matches what can follow the name of an Iceberg table: a metadata table, branch or tag. */
+  private static final Pattern PART_OF_TABLE =
+      Pattern.compile("\\w+|(branch|tag)_(?!.*\\.\\.)[\\w./-]+");
+
   private final SparkSession session;
   private final Grants grants;
   private final RequiredRights rights;
 
   /** The new names in catalogs that may tell case apart. A renamed object has its old name. */
   private final Map<Securable, Securable> newNames = new HashMap<>();
+
+  private boolean createsIcebergView;
 
   CatalogRules(SparkSession session, Grants grants, RequiredRights rights) {
     this.session = session;
@@ -91,7 +102,7 @@ public final class CatalogRules {
   }
 
   /** Refuses a name that the catalog may read as another one. Returns whether it has done so. */
-  boolean refusesName(Securable object, Caller caller) {
+  private boolean refusesName(Securable object, Caller caller) {
     if (caller.isAdmin() || !grants.requiresRightsCheck(Caller.current())) {
       return false;
     }
@@ -99,6 +110,31 @@ public final class CatalogRules {
         adapterOf(object).names.ambiguity(object.name(), object.kind() == Securable.Kind.TABLE);
     reason.ifPresent(it -> forbid("use the name " + object.fullName(), it, caller));
     return reason.isPresent();
+  }
+
+  /**
+   * Like {@link #refusesName}, for a name that may end with a part of a table, such as {@code
+   * tag_v1.0}. The name of the table that the look-up finds is checked again.
+   */
+  boolean refusesLookUp(Securable table, Caller caller) {
+    List<String> name = table.name();
+    boolean mayBePart =
+        name.size() > 3
+            && adapterOf(table).isIceberg()
+            && PART_OF_TABLE.matcher(name.get(name.size() - 1)).matches();
+    return refusesName(
+        mayBePart ? Securable.catalogObject(table.kind(), table.parent().name(), null) : table,
+        caller);
+  }
+
+  /** Notes the new name of a table or view of the metastore. It stays in its schema. */
+  void addNewName(AlterTableRenameCommand rename, Caller caller) {
+    SessionCatalog metastore = session.sessionState().catalog();
+    if (!metastore.isTempView(rename.oldName())) {
+      TableIdentifier old = metastore.qualifyIdentifier(rename.oldName());
+      TableIdentifier next = new TableIdentifier(rename.newName().table(), old.database());
+      addNewName(TableObjects.inMetastore(next, null), TableObjects.inMetastore(old, null), caller);
+    }
   }
 
   /** Notes the name of a new object. {@code old} is its name before a RENAME, or null. */
@@ -139,8 +175,10 @@ public final class CatalogRules {
   private Optional<String> conflictOf(Securable object, Securable old) {
     List<Securable> spellings = new ObjectNames(session).spellings(object);
     if (spellings.contains(object)) {
-      // Spark reports that the object exists.
-      return Optional.empty();
+      // Usually Spark reports that the object exists.
+      return wouldShareName(object, old != null)
+          ? Optional.of("A table or view has this name.")
+          : Optional.empty();
     }
     if (spellings.stream().anyMatch(it -> !it.equals(old))) {
       return Optional.of("The name exists in another case.");
@@ -164,8 +202,26 @@ public final class CatalogRules {
     return Optional.empty();
   }
 
+  /**
+   * Returns whether Spark would give an existing name to a second object, whose owner could then
+   * grant privileges on both. In place of Spark's catalog, Iceberg joins two catalogs. It does not
+   * compare them for a RENAME, or for its views.
+   */
+  private boolean wouldShareName(Securable object, boolean isRename) {
+    CatalogPlugin catalog = Catalogs.get(object.name().get(0), session);
+    if (object.kind() != Securable.Kind.TABLE
+        || !CatalogAdapter.extendsMetastore(catalog)
+        || !CatalogAdapter.of(catalog).isIceberg()) {
+      return false;
+    }
+    return isRename
+        || createsIcebergView
+            != ((ViewCatalog) catalog).viewExists(Catalogs.identifier(object.name()));
+  }
+
   /** Checks the options and properties that a command passes to the catalog of its target. */
   void addCommand(LogicalPlan command, Right right, Caller caller) {
+    createsIcebergView |= command.nodeName().equals("CreateIcebergView");
     CatalogPlugin catalog =
         right == null || right == Right.SELECT ? null : catalogOfTarget(command);
     if (catalog == null) {

@@ -21,11 +21,15 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.streaming.WriteToStream;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.AlterTableAddPartitionCommand;
+import org.apache.spark.sql.execution.command.AlterTableSerDePropertiesCommand;
 import org.apache.spark.sql.execution.command.AlterTableSetLocationCommand;
+import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.datasources.CreateTempViewUsing;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.apache.spark.sql.execution.datasources.v2.DataSourceV2Relation;
+import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
@@ -37,6 +41,7 @@ import org.libra.spark.grants.Right;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.settings.Environment;
 import org.libra.spark.settings.SettingRules;
+import org.libra.spark.sources.ColumnDefaults;
 import org.libra.spark.sources.Globs;
 import org.libra.spark.sources.Source;
 import org.libra.spark.sources.SourceAdapter;
@@ -270,6 +275,17 @@ public final class PathRights {
     if (Environment.isReadBySchema(schema, session)) {
       needEnvironment("the name or comment of a column", caller);
     }
+    addDefaults(schema, caller);
+  }
+
+  /** Checks the default values in the schema of a file or parser. */
+  public void addDefaults(DataType schema, Caller caller) {
+    if (ColumnDefaults.mayHaveEffects(schema)) {
+      rights.needCodeTo(
+          "use this default value in the metadata of a column",
+          "Its functions can read files or load classes",
+          caller);
+    }
   }
 
   private void needEnvironment(String where, Caller caller) {
@@ -299,9 +315,79 @@ public final class PathRights {
               .toList(),
           caller);
     }
-    if (!storage.inputFormat().equals(known.inputFormat())
-        && storage.inputFormat().exists(format -> !HIVE_FORMATS.matcher(format).matches())) {
+    if (!storage.inputFormat().equals(known.inputFormat())) {
+      addInputFormat(storage, caller);
+    }
+  }
+
+  private void addInputFormat(CatalogStorageFormat storage, Caller caller) {
+    if (storage.inputFormat().exists(format -> !HIVE_FORMATS.matcher(format).matches())) {
       rights.needCode(caller);
+    }
+  }
+
+  /** The new table gets the format and the options of the old one, with any URL and password. */
+  void addCopiedStorage(CreateTableLikeCommand like, Caller caller) {
+    CatalogTable source = storedTable(like.sourceTable());
+    if (source == null
+        || source.viewText().isDefined()
+        || like.fileFormat().inputFormat().isDefined()) {
+      return;
+    }
+    String provider = like.provider().orElse(source::provider).getOrElse(() -> "hive");
+    addExternalData(source, provider, "copy", caller);
+    // The entry of an Iceberg table has a placeholder for a format.
+    if (provider.equalsIgnoreCase("hive")
+        && !source.storage().inputFormat().contains("org.apache.hadoop.mapred.FileInputFormat")) {
+      addInputFormat(source.storage(), caller);
+    }
+  }
+
+  /** A stored option such as {@code dbtable} can point a table at other data. */
+  void addChangedStorage(AlterTableSerDePropertiesCommand alter, Caller caller) {
+    CatalogTable table = storedTable(alter.tableName());
+    if (table == null || table.provider().isEmpty() || alter.serdeProperties().isEmpty()) {
+      return;
+    }
+    List<String> harmless =
+        Source.named(table.provider().get(), session).adapter().harmlessOptions();
+    if (alter
+        .serdeProperties()
+        .get()
+        .keys()
+        .exists(key -> harmless.stream().noneMatch(key::equalsIgnoreCase))) {
+      addExternalData(table, table.provider().get(), "change", caller);
+    }
+  }
+
+  /** Returns null if there is no such table, or no check that would need it. */
+  private CatalogTable storedTable(TableIdentifier name) {
+    return Grants.current().requiresRightsCheck(Caller.current())
+            && !session.sessionState().catalog().isTempView(name)
+        ? TableEntries.load(name, session)
+        : null;
+  }
+
+  /** Requires what the creator of a table needs for data that is not in the table's folder. */
+  private void addExternalData(CatalogTable table, String provider, String verb, Caller caller) {
+    addProvider(provider, caller);
+    if (Source.named(provider, session).adapter() == SourceAdapter.JDBC
+        && table
+            .storage()
+            .properties()
+            .exists(
+                it ->
+                    it._1().equalsIgnoreCase("url")
+                        && !Grants.current()
+                            .allows(
+                                new RequiredRight(caller, Right.PATH, Securable.path(it._2()))))) {
+      // The usual refusal would show the URL, which can have a password.
+      rights.need(
+          Right.OWN,
+          Securable.forbiddenAction(
+              verb + " the options of the JDBC table " + table.qualifiedName(),
+              "That needs PATH on the URL of its database."),
+          caller);
     }
   }
 

@@ -43,6 +43,9 @@ import org.apache.spark.sql.connector.catalog.Identifier;
 import org.apache.spark.sql.connector.catalog.SupportsNamespaces;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.connector.catalog.TableCatalog;
+import org.apache.spark.sql.execution.command.AlterTableRenameCommand;
+import org.apache.spark.sql.execution.command.AlterTableSerDePropertiesCommand;
+import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.DropDatabaseCommand;
 import org.apache.spark.sql.execution.command.ExternalCommandExecutor;
 import org.apache.spark.sql.execution.command.ShowColumnsCommand;
@@ -57,6 +60,8 @@ import org.apache.spark.sql.execution.datasources.v2.DataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.datasources.v2.FileTable;
 import org.apache.spark.sql.execution.datasources.v2.StreamingDataSourceV2ScanRelation;
 import org.apache.spark.sql.execution.streaming.sources.WriteToMicroBatchDataSourceV1;
+import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.CallStack;
@@ -658,6 +663,12 @@ public final class RequiredRights {
       viewProperties(unset.child(), unset.propertyKeys(), caller);
     } else if (command instanceof RenameTable rename) {
       addNewName(rename, caller);
+    } else if (command instanceof AlterTableRenameCommand rename) {
+      catalogRules.addNewName(rename, caller);
+    } else if (command instanceof CreateTableLikeCommand like) {
+      paths.addCopiedStorage(like, caller);
+    } else if (command instanceof AlterTableSerDePropertiesCommand alter) {
+      paths.addChangedStorage(alter, caller);
     } else if (command instanceof WriteToStream stream) {
       addStream(stream, caller);
     }
@@ -766,8 +777,10 @@ public final class RequiredRights {
   private void addNewName(RenameTable rename, Caller caller) {
     ObjectNames names = new ObjectNames(session);
     Securable old = names.oldName(rename).orElse(null);
-    if (old != null) {
-      Securable next = names.newName(rename, old);
+    if (old == null) {
+      return;
+    }
+    for (Securable next : names.possibleNewNames(rename, old)) {
       catalogRules.addNewName(next, old, caller);
       if (!next.parent().equals(old.parent())) {
         need(Right.CREATE, next.parent(), caller);
@@ -855,6 +868,8 @@ public final class RequiredRights {
       paths.addProvider(provider, caller);
     } else if (value instanceof Map<?, ?> properties && name.equals("serdeProperties")) {
       paths.addSourceOptions(properties, caller);
+    } else if (value instanceof Map<?, ?> options && name.equals("writeOptions")) {
+      paths.addNewOptions(options, Option.empty(), caller);
     } else if (value instanceof Map<?, ?> properties
         && (name.equals("properties") || name.equals("props"))) {
       paths.addProperties(properties, Option.empty(), caller);
@@ -944,7 +959,7 @@ public final class RequiredRights {
     }
     Securable table = Securable.table(catalog, identifier, null);
     // The look-up of an ambiguous name could already reach a place that the user has chosen.
-    if (catalogRules.refusesName(table, caller)) {
+    if (catalogRules.refusesLookUp(table, caller)) {
       return;
     }
     boolean exists = demand.right() != null;
@@ -1009,6 +1024,15 @@ public final class RequiredRights {
    * data source are checked only if they are new or changed.
    */
   private void definition(CatalogTable table, Demand demand, Caller caller) {
+    if (!demand.creates()
+        && TableEntries.catalogOf(table, session)
+            .filter(it -> !CatalogAdapter.extendsMetastore(Catalogs.get(it, session)))
+            .isPresent()) {
+      // Another catalog has described its table. The metastore may have a different one of that
+      // name.
+      table(table, demand.right(), caller);
+      return;
+    }
     TableIdentifier name = catalog().qualifyIdentifier(table.identifier());
     CatalogTable known;
     try {
