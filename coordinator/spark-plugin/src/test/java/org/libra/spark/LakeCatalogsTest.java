@@ -98,4 +98,16 @@ class LakeCatalogsTest extends CatalogConformance {
     Assertions.assertTrue(run("alice", "SHOW POLICIES ON $c.hr.plan").contains(SECRET));
     run("alice", "DROP POLICY p ON $c.hr.plan");
   }
+
+  @Test
+  void tableInHadoopCatalogCannotContainASchema() {
+    use(subjects.get(3));
+    run("alice", "CREATE TABLE $c.top (id INT)");
+    denied(
+        "alice",
+        "CREATE SCHEMA $c.top",
+        "CREATE TABLE $c.top.t (id INT)",
+        "CREATE TABLE $c.hr (id INT)",
+        "CREATE TABLE $c.hr.metadata.`a@.metadata.json` (id INT)");
+  }
 }

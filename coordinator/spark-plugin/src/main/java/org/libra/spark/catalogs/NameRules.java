@@ -17,9 +17,10 @@ public enum NameRules {
   METASTORE(true, "[./\\\\@#]", "[./\\\\@#]"),
   /**
    * Catalogs join the parts with dots, slashes or control characters, and put them into URLs.
-   * Nessie reads a reference, such as {@code pay@feature/a}, at the end of a table's name.
+   * Nessie reads a reference, such as {@code pay@feature/a}, at the end of a table's name. A Hadoop
+   * catalog takes a schema for a table if a name below it looks like a metadata file.
    */
-  NESTED(false, "[./\\\\`%;:@#]", "^[^@#]*?[./;:]|[\\\\`%]|\\.\\.|^[@#]"),
+  NESTED(false, "[./\\\\`%;:@#]", "^[^@#]*?[./;:]|[\\\\`%]|\\.\\.|^[@#]|\\.metadata\\.json"),
   /** The parts are joined with dots. */
   FLAT(false, "[./\\\\`%;]", "[./\\\\`%;]"),
   /** The parts go into the SQL of a database. */

@@ -173,7 +173,15 @@ public final class CatalogRules {
   }
 
   private Optional<String> conflictOf(Securable object, Securable old) {
-    List<Securable> spellings = new ObjectNames(session).spellings(object);
+    boolean isTable = object.kind() == Securable.Kind.TABLE;
+    // A Hadoop catalog can have tables without a schema, but it cannot list them.
+    boolean isHadoop =
+        adapterOf(object) == CatalogAdapter.ICEBERG_HADOOP
+            && !CatalogAdapter.extendsMetastore(Catalogs.get(object.name().get(0), session));
+    List<Securable> spellings =
+        isHadoop && isTable && object.name().size() == 2
+            ? List.of()
+            : new ObjectNames(session).spellings(object);
     if (spellings.contains(object)) {
       // Usually Spark reports that the object exists.
       return wouldShareName(object, old != null)
@@ -187,13 +195,12 @@ public final class CatalogRules {
       return Optional.empty();
     }
     CatalogPlugin catalog = Catalogs.get(object.name().get(0), session);
-    boolean isTable = object.kind() == Securable.Kind.TABLE;
     if (isTable
         && ((SupportsNamespaces) catalog).namespaceExists(Catalogs.namespace(object.name()))) {
       return Optional.of("A schema has this name.");
     }
     for (Securable schema = isTable ? object.parent() : object;
-        schema.name().size() > 2;
+        schema.name().size() > (isHadoop ? 1 : 2);
         schema = schema.parent()) {
       if (((TableCatalog) catalog).tableExists(Catalogs.identifier(schema.name()))) {
         return Optional.of("A table has the name " + schema.fullName() + ".");
