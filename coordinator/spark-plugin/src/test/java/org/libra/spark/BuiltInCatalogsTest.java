@@ -79,12 +79,9 @@ class BuiltInCatalogsTest extends CatalogConformance {
         "CREATE TABLE hr.linked USING jdbc OPTIONS (url '" + url + "', dbtable '\"hr\".\"pay\"')",
         "GRANT CREATE ON SCHEMA hr TO lou",
         "GRANT OWN ON hr.linked TO lou");
-    denied("lou", copy, copy + " USING jdbc", change);
-    run(
-        "lou",
-        "CREATE TABLE hr.shape LIKE hr.linked USING parquet",
-        "ALTER TABLE hr.linked SET SERDEPROPERTIES (fetchSize = '5')");
-    denied("lou", "CREATE TABLE hr.copy LIKE hr.shape USING jdbc");
+    denied("lou", copy, copy + " USING jdbc", copy + " USING parquet", change);
+    run("lou", "ALTER TABLE hr.linked SET SERDEPROPERTIES (fetchSize = '5')");
+
     server.grant("PATH", url, "lou");
     run("lou", copy, change);
   }

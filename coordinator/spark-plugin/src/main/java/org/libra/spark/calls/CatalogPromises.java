@@ -26,7 +26,7 @@ public final class CatalogPromises {
     OperatorSession.catalogSettings(server)
         .forEach((key, value) -> all.set("spark.sql.catalog." + key, value));
     CatalogAdapter.configured(all)
-        .forEach((name, adapter) -> promises.addCatalog(name, adapter, server));
+        .forEach((name, adapter) -> promises.addCatalog(name, adapter, all));
     UnknownExtensions.installed(server).forEach(promises::addExtension);
     return promises.reports;
   }
@@ -55,6 +55,22 @@ public final class CatalogPromises {
           Promises.WHOLE);
     } else if (adapter.commits == CatalogAdapter.Commits.ATOMIC) {
       limit("a commit that " + catalog + " manages has no receipt", cure, Promises.SURVIVES);
+    }
+    String unique = "spark.sql.catalog." + name + ".unique-table-location";
+    // A Hadoop catalog cannot rename tables.
+    if (adapter.isIceberg()
+        && adapter != CatalogAdapter.ICEBERG_HADOOP
+        && Grants.current().mode == Grants.Mode.ON
+        && !server.get(unique, "").equalsIgnoreCase("true")) {
+      limit(
+          catalog
+              + " may give the directory of a renamed table to the next table of its old name,"
+              + " whose owner could then delete the files",
+          "set "
+              + unique
+              + " to true. With a REST catalog, its server must choose unique locations"
+              + PAGE,
+          Promises.RIGHTS);
     }
     if (adapter == CatalogAdapter.JDBC && Grants.current().mode == Grants.Mode.ON) {
       limit(

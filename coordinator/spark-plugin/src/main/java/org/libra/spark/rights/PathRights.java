@@ -336,6 +336,8 @@ public final class PathRights {
     }
     String provider = like.provider().orElse(source::provider).getOrElse(() -> "hive");
     addExternalData(source, provider, "copy", caller);
+    // A copy in another format still has the password, and its owner could give it another URL.
+    addExternalData(source, source.provider().getOrElse(() -> "hive"), "copy", caller);
     // The entry of an Iceberg table has a placeholder for a format.
     if (provider.equalsIgnoreCase("hive")
         && !source.storage().inputFormat().contains("org.apache.hadoop.mapred.FileInputFormat")) {
