@@ -99,10 +99,17 @@ class LakePoliciesTest extends PolicyFixture {
             "MERGE INTO own USING v ON own.id = v.id WHEN MATCHED THEN UPDATE SET * WHEN NOT"
                 + " MATCHED THEN INSERT *",
             "TABLE own"));
+    eve.run("SET spark.sql.dataFrameQueryContext.enabled = false", "DELETE FROM own WHERE id = 1");
     server.inMode(
         "OFF",
         () ->
             eve.run("ALTER TABLE own ADD CONSTRAINT c CHECK (input_file_name() NOT LIKE '%k=S%')"));
     assertDenied(eve.attempt("INSERT INTO own TABLE v"), "in a constraint");
+  }
+
+  @Test
+  void aReaderMayResetTheSettingsThatDeltaAdds() {
+    filter("id = 1");
+    assertEquals("[1]", bob.run("RESET", IDS));
   }
 }

@@ -86,6 +86,11 @@ class PolicyMeaningTest extends PolicyFixture {
             "INSERT INTO copy SELECT id, ssn FROM v",
             "TABLE c UNION SELECT id FROM copy"));
     eve.run("DROP VIEW c");
+    assertEquals(
+        "[*][]",
+        eve.run(
+            "WITH RECURSIVE r(s) AS (SELECT '' UNION ALL SELECT ssn FROM r, v WHERE s = '')"
+                + " TABLE r"));
     assertDenied(eve.attempt("SELECT d FROM v"), "the column d");
     assertDenied(eve.attempt("SELECT input_file_name() FROM v"), "input_file_name");
     alice.run("GRANT SELECT ON pay TO eve");
@@ -146,6 +151,46 @@ class PolicyMeaningTest extends PolicyFixture {
         "CREATE TABLE acl USING parquet AS SELECT 'bob' usr, 'us' region",
         "GRANT SELECT ON acl TO alice");
     assertDenied(bob.attempt(IDS), "was replaced");
+    assertDenied(bob.attempt("ALTER TABLE acl OWNER TO admin"), "the policy f");
+    bob.run(
+        "ALTER TABLE acl RENAME TO gift",
+        "GRANT OWN ON gift TO bob",
+        "ALTER TABLE gift OWNER TO admin");
+    assertDenied(bob.attempt("ALTER TABLE gift RENAME TO acl"), "the policy f");
+  }
+
+  @Test
+  void theTasksOfAJoinDoNotTellHiddenValues() {
+    bob.run("SET spark.sql.autoBroadcastJoinThreshold = -1");
+    // The division runs only if the other side has a task.
+    String sql = "SELECT * FROM (" + IDS + " WHERE ssn = '%s'), (SELECT 1 / id FROM range(1))";
+    for (String condition :
+        List.of(MAPPED, "(SELECT min(usr) FROM acl WHERE acl.region = pay.region) = 'bob'")) {
+      filter(condition);
+      assertEquals(
+          bob.attempt(sql.formatted("SECRET")).isEmpty(),
+          bob.attempt(sql.formatted("OTHER")).isEmpty(),
+          condition);
+    }
+    filter(MAPPED);
+    assertHas(bob.run("EXPLAIN " + IDS + " WHERE id = 1"), "EqualTo(id,1)");
+    alice.run("DROP POLICY f ON pay");
+    mask("(SELECT max(clear) FROM vault WHERE vid = id AND region = 'eu')");
+    String plan = bob.run("EXPLAIN " + IDS + " WHERE ssn = 'GUESS'");
+    assertTrue(plan.lastIndexOf("GUESS") < plan.indexOf("Join"), plan);
+  }
+
+  @Test
+  void theOptionsOfAReadDoNotReachAView() {
+    alice.run(
+        "CREATE VIEW v AS SELECT ssn FROM pay WHERE region NOT IN (SELECT max(region) FROM acl"
+            + " HAVING count(*) > 0)",
+        "GRANT SELECT ON v TO eve",
+        "GRANT SELECT ON acl TO eve");
+    assertEquals(
+        "[11]",
+        eve.run(
+            "SELECT usr FROM acl WITH ('pathGlobFilter' = 'none') WHERE false UNION ALL TABLE v"));
   }
 
   @Test
@@ -214,6 +259,23 @@ class PolicyMeaningTest extends PolicyFixture {
   }
 
   @Test
+  void aFilterDoesNotUseTheReadersCacheOfItsTable() {
+    alice.run(
+        "CREATE TABLE ends USING csv OPTIONS (timestampFormat 'yyyy-MM-dd HH:mm') AS SELECT 'us' r,"
+            + " TIMESTAMP '2026-01-01 00:00' t",
+        "GRANT SELECT ON ends TO bob");
+    filter("id = 1 OR region IN (SELECT r FROM ends WHERE t > TIMESTAMP '2026-01-01 05:00')");
+    assertEquals(
+        "[1]", bob.run("SET TIME ZONE '-10:00'", "CACHE TABLE ends", "TABLE ends", "RESET", IDS));
+    assertDenied(
+        bob.attempt("SELECT * FROM ends WITH ('hadoop.libra.policy' = 'true')"), "hadoop.libra");
+    assertEquals("[1]", bob.run("UNCACHE TABLE ends", "CACHE TABLE c AS " + IDS, "TABLE c"));
+    alice.run("INSERT INTO ends VALUES ('us', TIMESTAMP '2026-02-01')");
+    assertEquals("[1][2]", bob.run("TABLE c"));
+    bob.run("DROP VIEW c");
+  }
+
+  @Test
   void toolsSeeATableWithoutItsHiddenParts() {
     filter("id = 1");
     alice.run(
@@ -268,6 +330,8 @@ class PolicyMeaningTest extends PolicyFixture {
             "region IN (SELECT region FROM (SELECT *, rank() OVER (ORDER BY usr) n FROM acl) WHERE"
                 + " n = 1)",
             "region IN (SELECT explode(split(region, ',')) FROM acl WHERE usr = 'bob')",
+            "region IN (SELECT explode(a) FROM (SELECT collect_set(region) a FROM acl WHERE usr ="
+                + " 'bob'))",
             "region IN (SELECT region FROM acl EXCEPT SELECT 'us')",
             "exists(array(st), it -> it.a = 1)")) {
       filter(condition);

@@ -8,8 +8,10 @@ import java.util.Optional;
 import java.util.Set;
 import org.apache.spark.sql.classic.SparkSession;
 import org.libra.spark.common.Errors;
+import org.libra.spark.grants.Bindings;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
+import org.libra.spark.grants.Policy;
 import org.libra.spark.grants.RequiredRight;
 import org.libra.spark.grants.Securable;
 import org.libra.spark.owners.CatalogEntry;
@@ -67,6 +69,12 @@ final class OwnerChange {
                   + " another user. Instead, run GRANT OWN ON %1$s TO %2$s, and ask %2$s to run"
                   + " ALTER VIEW %1$s OWNER TO %2$s")
               .formatted(object, Securable.quoted(newOwner)));
+    }
+    Optional<Policy> policy = Bindings.policyThatTrusts(object, caller, Grants.current());
+    if (policy.isPresent() && entry.owner().equals(caller.name())) {
+      throw Errors.permissionDenied(
+          "%s may not give %s away, because the policy %s reads it and applies to this user. Ask an administrator."
+              .formatted(caller.name(), object, policy.get().label()));
     }
     store(entry);
     warnIfUnreadable(entry);

@@ -23,6 +23,7 @@ import org.apache.spark.sql.connect.planner.SparkConnectPlanner;
 import org.apache.spark.sql.execution.CacheManager;
 import org.apache.spark.sql.execution.CachedData;
 import org.apache.spark.sql.execution.ColumnarRule;
+import org.apache.spark.sql.execution.datasources.PartitioningAwareFileIndex;
 import org.apache.spark.sql.execution.python.UserDefinedPythonTableFunction;
 import org.apache.spark.sql.execution.streaming.sinks.FileStreamSink;
 import org.apache.spark.sql.types.DataType;
@@ -177,5 +178,20 @@ public final class PrivateMembers {
     scala.collection.mutable.Buffer<Object> rules =
         Reflection.read(extensions, "resolutionRuleBuilders");
     rules.prepend(rules.remove(rules.size() - 1));
+  }
+
+  /** Returns the options with which an index selects its files. */
+  public static scala.collection.Map<String, String> optionsOf(PartitioningAwareFileIndex index) {
+    try {
+      @SuppressWarnings("unchecked")
+      var options = (scala.collection.Map<String, String>) optionsOfIndex().get(index);
+      return options;
+    } catch (ReflectiveOperationException error) {
+      throw Reflection.unknownVersion(PartitioningAwareFileIndex.class, error);
+    }
+  }
+
+  static Field optionsOfIndex() throws NoSuchFieldException {
+    return Reflection.field(PartitioningAwareFileIndex.class, "caseInsensitiveMap");
   }
 }

@@ -97,4 +97,19 @@ public record Bindings(List<Column> columns, List<Table> tables, Map<String, Str
     String word = Pattern.quote(name.replace("`", "``"));
     return Pattern.compile("(?iU)(?<!\\w)" + word + "(?!\\w)").matcher(policy.expression()).find();
   }
+
+  /**
+   * Returns a policy that restricts this user, and reads a table of this name that was another
+   * user's. Such a policy notices a replaced table only by its owner.
+   */
+  public static Optional<Policy> policyThatTrusts(Securable table, Caller user, Grants grants) {
+    return grants.allPolicies.stream()
+        .filter(it -> grants.mayBind(user) && it.names(user) && !it.author().equals(user.name()))
+        .filter(
+            policy ->
+                of(policy).stream()
+                    .flatMap(it -> it.tables.stream())
+                    .anyMatch(it -> it.name.equals(nameOf(table)) && !it.owner.equals(user.name())))
+        .findFirst();
+  }
 }

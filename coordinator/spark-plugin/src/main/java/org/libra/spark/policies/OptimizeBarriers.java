@@ -3,6 +3,7 @@ package org.libra.spark.policies;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Predicate;
@@ -15,7 +16,12 @@ import org.apache.spark.sql.catalyst.expressions.AttributeReference;
 import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.GetStructField;
 import org.apache.spark.sql.catalyst.expressions.NamedExpression;
+import org.apache.spark.sql.catalyst.expressions.ScalarSubquery;
+import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
+import org.apache.spark.sql.catalyst.plans.logical.BROADCAST$;
+import org.apache.spark.sql.catalyst.plans.logical.DomainJoin;
 import org.apache.spark.sql.catalyst.plans.logical.Filter;
+import org.apache.spark.sql.catalyst.plans.logical.HintInfo;
 import org.apache.spark.sql.catalyst.plans.logical.Join;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
@@ -38,6 +44,8 @@ import scala.jdk.javaapi.CollectionConverters;
  * and fields, and pushes filters down. The rule only saves time: a session may exclude it.
  */
 final class OptimizeBarriers implements PlanRule {
+  /** Spark's default limit for a broadcast. The reader's own setting must not count. */
+  private static final long MAX_BROADCAST_BYTES = 10 << 20;
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
@@ -55,18 +63,14 @@ final class OptimizeBarriers implements PlanRule {
 
   private static LogicalPlan optimize(LogicalPlan node, boolean seesLayout) {
     if (node instanceof Filter filter && filter.child() instanceof PolicyBarrier barrier) {
-      // A table format skips files by their minimum and maximum, which hidden rows determine too.
-      return pushConditions(
-          filter,
-          barrier,
-          it -> SafeExpressions.isSafe(it) && (!seesLayout || usesOnlyPartitions(it, barrier)));
+      return pushConditions(filter, barrier, seesLayout);
     }
     if (node instanceof Project project && project.child() instanceof PolicyBarrier barrier) {
       return pushFields(project, barrier);
     }
     // Plain masks hide no rows. Without the barrier, dynamic partition pruning works too.
     if (node instanceof PolicyBarrier barrier
-        && barrier.policies().stream().noneMatch(it -> it.kind() == Policy.Kind.ROW_FILTER)
+        && !hasRowFilter(barrier)
         && !hasSubquery(barrier)
         && hiddenColumn(barrier).isEmpty()) {
       return barrier.child();
@@ -104,15 +108,75 @@ final class OptimizeBarriers implements PlanRule {
         .findFirst();
   }
 
+  private static boolean hasRowFilter(PolicyBarrier barrier) {
+    return barrier.policies().stream().anyMatch(it -> it.kind() == Policy.Kind.ROW_FILTER);
+  }
+
+  /**
+   * Moves conditions below the barrier, unless the query's tasks would show which hidden values
+   * meet them. A table format skips files by their minimum and maximum, and adaptive execution
+   * reacts to the size of each shuffle.
+   */
   private static LogicalPlan pushConditions(
-      Filter filter, PolicyBarrier barrier, Predicate<Expression> mayMove) {
+      Filter filter, PolicyBarrier barrier, boolean seesLayout) {
+    boolean onlyPartitions = seesLayout || (hasRowFilter(barrier) && mayNeedShuffle(barrier));
+    Predicate<Expression> mayMove =
+        it ->
+            SafeExpressions.isSafe(it)
+                && !usesMask(it, barrier)
+                && (!onlyPartitions || usesOnlyPartitions(it, barrier));
     Map<Boolean, List<Expression>> parts =
         conjuncts(filter.condition()).collect(Collectors.partitioningBy(mayMove));
     if (parts.get(true).isEmpty()) {
       return filter;
     }
-    return filtered(
-        parts.get(false), barrier.withChild(filtered(parts.get(true), barrier.child())));
+    LogicalPlan rows = barrier.child();
+    if (hasRowFilter(barrier) && !onlyPartitions) {
+      rows = rows.transformAllExpressions(new PlanRewrite<Expression>(OptimizeBarriers::broadcast));
+    }
+    return filtered(parts.get(false), barrier.withChild(filtered(parts.get(true), rows)));
+  }
+
+  /** Spark would move such a condition into the table of the mask's subquery. */
+  private static boolean usesMask(Expression condition, PolicyBarrier barrier) {
+    return barrier.policies().stream()
+        .flatMap(it -> it.columns().stream())
+        .anyMatch(
+            name ->
+                condition
+                    .references()
+                    .exists(it -> it.name().toLowerCase(Locale.ROOT).equals(name)));
+  }
+
+  /** Returns whether the policies have a join that {@link #broadcast} does not cover. */
+  private static boolean mayNeedShuffle(PolicyBarrier barrier) {
+    return barrier.exists(
+        node ->
+            node instanceof Join || Plans.hasExpression(node, OptimizeBarriers::mayNeedShuffle));
+  }
+
+  private static boolean mayNeedShuffle(Expression part) {
+    if (part instanceof ScalarSubquery) {
+      return part.children().nonEmpty();
+    }
+    // A DomainJoin aggregates the rows of the protected table.
+    return part instanceof SubqueryExpression subquery
+        && subquery.plan().exists(it -> it instanceof DomainJoin || isLargeTable(it));
+  }
+
+  private static boolean isLargeTable(LogicalPlan node) {
+    boolean isOnlyPrinted =
+        node instanceof LogicalRelation it && it.relation() instanceof OpaqueRelation;
+    return node.children().isEmpty()
+        && !isOnlyPrinted
+        && node.stats().sizeInBytes().doubleValue() > MAX_BROADCAST_BYTES;
+  }
+
+  /** Makes IN and EXISTS remove hidden rows in the task that reads them. */
+  private static Expression broadcast(Expression part) {
+    return part instanceof SubqueryExpression subquery && !(part instanceof ScalarSubquery)
+        ? subquery.withNewHint(Option.apply(new HintInfo(Option.apply(BROADCAST$.MODULE$))))
+        : part;
   }
 
   private static Stream<Expression> conjuncts(Expression condition) {
@@ -137,9 +201,7 @@ final class OptimizeBarriers implements PlanRule {
                 it ->
                     it instanceof GetStructField && isFieldOf(it, barrier)
                         ? fields
-                            .computeIfAbsent(
-                                it,
-                                field -> Plans.alias(field, "field", NamedExpression.newExprId()))
+                            .computeIfAbsent(it, OptimizeBarriers::namedAfterColumn)
                             .toAttribute()
                         : it));
     if (fields.isEmpty()) {
@@ -155,5 +217,13 @@ final class OptimizeBarriers implements PlanRule {
     return expression instanceof GetStructField field
         ? isFieldOf(field.child(), barrier)
         : expression instanceof AttributeReference column && barrier.outputSet().contains(column);
+  }
+
+  /** The checks of a condition recognize a column by its name. */
+  private static Alias namedAfterColumn(Expression field) {
+    return Plans.alias(
+        field,
+        ((NamedExpression) field.collectLeaves().head()).name(),
+        NamedExpression.newExprId());
   }
 }

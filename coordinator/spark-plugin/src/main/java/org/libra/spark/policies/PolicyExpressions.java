@@ -34,6 +34,7 @@ import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Errors;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.SharedOptions;
 import org.libra.spark.compat.CaseClass;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
@@ -133,7 +134,11 @@ final class PolicyExpressions {
             .executePlan(qualified(query, table), CommandExecutionMode.SKIP())
             .analyzed();
     names.add(parsed, analyzed, check(analyzed, table, session));
-    Expression expression = analyzed.expressions().head();
+    Expression expression =
+        analyzed
+            .transformUpWithSubqueries(new PlanRewrite<LogicalPlan>(ReaderSettings::withoutCache))
+            .expressions()
+            .head();
     return SafeExpressions.withoutErrors(
         Plans.rewriteParts(
             expression instanceof Alias it ? it.child() : expression,
@@ -177,6 +182,7 @@ final class PolicyExpressions {
     require(!needs.runsCode(), "code");
     for (LogicalPlan node : Plans.allNodes(query)) {
       require(!(node instanceof View), "a view");
+      require(!SharedOptions.hasFilesOfAnotherRead(node), "the files of a read with other options");
       require(
           !(node instanceof SQLTableFunction)
               && !Plans.hasExpression(node, PolicyExpressions::isUserFunction),

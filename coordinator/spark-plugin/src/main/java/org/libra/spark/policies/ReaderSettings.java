@@ -1,6 +1,7 @@
 package org.libra.spark.policies;
 
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -35,6 +36,7 @@ import org.apache.spark.sql.types.TimestampType;
 import org.apache.spark.sql.types.VariantType;
 import org.libra.spark.common.BoundedMaps;
 import org.libra.spark.common.Plans;
+import org.libra.spark.compat.CaseClass;
 import org.libra.spark.settings.SessionSettings;
 import org.libra.spark.settings.SettingRules;
 import scala.jdk.javaapi.CollectionConverters;
@@ -93,9 +95,38 @@ final class ReaderSettings {
     ConfigEntry<?> entry = SQLConf$.MODULE$.getConfigEntry(key);
     String ofSpark = entry == null ? "" : entry.defaultValueString();
     String effective = value == null ? ofSpark : value;
+    // Delta Lake sets some keys in each new session, and RESET does not restore those.
+    String afterReset = PolicyExpressions.cleanSession().sparkContext().conf().get(key, ofSpark);
     // A scan must have the time zone in which the policy's literals were read.
-    return effective.equalsIgnoreCase(ofServer().settings().getOrDefault(key, ofSpark))
+    return (value == null && effective.equals(afterReset))
+        || effective.equalsIgnoreCase(ofServer().settings().getOrDefault(key, ofSpark))
         || (!key.equals(TIME_ZONE) && SessionSettings.isDefaultOfCoordinator(key, effective));
+  }
+
+  /**
+   * Keeps a subquery's scan of text from matching an entry of Spark's cache, which a reader may
+   * have filled with other settings.
+   */
+  static LogicalPlan withoutCache(LogicalPlan node) {
+    if (!(node instanceof LogicalRelation table
+            && table.relation() instanceof HadoopFsRelation files)
+        || !(files.fileFormat() instanceof TextBasedFileFormat || parsesTimestamps(node))) {
+      return node;
+    }
+    // This option is locked, so no user's scan has it.
+    var options = new HashMap<>(CollectionConverters.asJava(files.options()));
+    options.put("hadoop.libra.policy", "true");
+    return CaseClass.copy(
+        table,
+        "relation",
+        files.copy(
+            files.location(),
+            files.partitionSchema(),
+            files.dataSchema(),
+            files.bucketSpec(),
+            files.fileFormat(),
+            scala.collection.immutable.Map.from(CollectionConverters.asScala(options)),
+            files.sparkSession()));
   }
 
   private static SQLConf ofServer() {

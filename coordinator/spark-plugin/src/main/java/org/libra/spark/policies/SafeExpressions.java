@@ -35,6 +35,7 @@ import org.apache.spark.sql.catalyst.expressions.Not;
 import org.apache.spark.sql.catalyst.expressions.Or;
 import org.apache.spark.sql.catalyst.expressions.OuterReference;
 import org.apache.spark.sql.catalyst.expressions.ScalarSubquery;
+import org.apache.spark.sql.catalyst.expressions.Size;
 import org.apache.spark.sql.catalyst.expressions.SortOrder;
 import org.apache.spark.sql.catalyst.expressions.StartsWith;
 import org.apache.spark.sql.catalyst.expressions.SubqueryExpression;
@@ -79,7 +80,8 @@ final class SafeExpressions {
           StartsWith.class);
 
   /**
-   * What the optimizer adds to a policy for subqueries, join keys and runtime filters. None fails.
+   * What the optimizer adds to a policy for subqueries, generators, join keys and runtime filters.
+   * None fails.
    */
   private static final Set<Class<?>> ADDED_BY_SPARK =
       Set.of(
@@ -90,6 +92,7 @@ final class SafeExpressions {
           CreateNamedStruct.class,
           If.class,
           InSubquery.class,
+          Size.class,
           XxHash64.class);
 
   private SafeExpressions() {}

@@ -13,6 +13,7 @@ import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.ScriptTransformation;
+import org.apache.spark.sql.catalyst.trees.CurrentOrigin;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.CreateTableLikeCommand;
 import org.apache.spark.sql.execution.command.ResetCommand;
@@ -87,6 +88,8 @@ public record CheckTableFormatRights(SparkSession session) implements PlanRule {
   private static boolean asksForFile(Expression expression) {
     return expression instanceof UnresolvedFunction function
         && function.origin().line().isDefined()
+        // Delta's own call can inherit the position of the statement.
+        && !function.origin().equals(CurrentOrigin.get())
         && function.nameParts().last().toLowerCase(Locale.ROOT).startsWith("input_file_");
   }
 

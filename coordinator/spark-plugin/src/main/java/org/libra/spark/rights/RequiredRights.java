@@ -64,12 +64,14 @@ import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.catalogs.TableEntries;
 import org.libra.spark.common.Catalogs;
 import org.libra.spark.common.Plans;
+import org.libra.spark.common.SharedOptions;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.MetricViewNodes;
 import org.libra.spark.compat.Reflection;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.SqlSearchPath;
 import org.libra.spark.compat.TableFormats;
+import org.libra.spark.grants.Bindings;
 import org.libra.spark.grants.Caller;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.grants.RequiredRight;
@@ -665,6 +667,7 @@ public final class RequiredRights {
       addNewName(rename, caller);
     } else if (command instanceof AlterTableRenameCommand rename) {
       catalogRules.addNewName(rename, caller);
+      addNameInPolicy(rename, caller);
     } else if (command instanceof CreateTableLikeCommand like) {
       paths.addCopiedStorage(like, caller);
     } else if (command instanceof AlterTableSerDePropertiesCommand alter) {
@@ -782,9 +785,37 @@ public final class RequiredRights {
     }
     for (Securable next : names.possibleNewNames(rename, old)) {
       catalogRules.addNewName(next, old, caller);
+      addNameInPolicy(old, next, caller);
       if (!next.parent().equals(old.parent())) {
         need(Right.CREATE, next.parent(), caller);
       }
+    }
+  }
+
+  /**
+   * A restricted user could fill a table, give it away, and then rename it for a policy to read.
+   */
+  private void addNameInPolicy(Securable old, Securable next, Caller caller) {
+    Bindings.policyThatTrusts(next, caller, grants)
+        .filter(it -> !caller.name().equals(PresentOwners.of(old, session)))
+        .ifPresent(
+            it ->
+                refuse(
+                    "rename another owner's table to "
+                        + next
+                        + ", which the policy "
+                        + it.label()
+                        + " reads",
+                    caller));
+  }
+
+  private void addNameInPolicy(AlterTableRenameCommand rename, Caller caller) {
+    if (!catalog().isTempView(rename.oldName())) {
+      TableIdentifier old = catalog().qualifyIdentifier(rename.oldName());
+      TableIdentifier next =
+          new TableIdentifier(rename.newName().table(), old.database(), old.catalog());
+      addNameInPolicy(
+          TableObjects.inMetastore(old, null), TableObjects.inMetastore(next, null), caller);
     }
   }
 
@@ -1084,6 +1115,11 @@ public final class RequiredRights {
   }
 
   private void table(LogicalRelation relation, Right right, Caller caller) {
+    if (SharedOptions.hasFilesOfAnotherRead(relation)
+        && (hasViewOfOthers || grants.hasPolicies())) {
+      refuse(
+          "read one table with different options for its files at the same time", Caller.current());
+    }
     if (relation.relation() instanceof HadoopFsRelation files) {
       paths.addNewOptions(files.options(), relation.catalogTable(), caller);
     }

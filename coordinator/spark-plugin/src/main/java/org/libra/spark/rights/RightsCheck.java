@@ -205,12 +205,14 @@ public record RightsCheck(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Returns whether a command, a table format or the cache has made the current plan for itself.
+   * Returns whether a command, a table format, a recursive query or the cache has made the current
+   * plan for itself.
    */
   public static boolean isInternalPlan() {
     return CallStack.isInDeltaOrIceberg()
         || (isPartOfCommand() && !CallStack.isInTimeTravelSubquery())
-        || RefreshStaleCacheEntries.isRebuilding();
+        || RefreshStaleCacheEntries.isRebuilding()
+        || CallStack.isInRecursion();
   }
 
   /** Refuses the statement if rights are enforced. Otherwise it only records the missing rights. */

@@ -14,6 +14,7 @@ import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.common.PlanRewrite;
 import org.libra.spark.common.PlanRule;
+import org.libra.spark.common.SharedOptions;
 import org.libra.spark.compat.PrivateMembers;
 
 /**
@@ -29,6 +30,7 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
 
   @Override
   public LogicalPlan apply(LogicalPlan plan) {
+    SharedOptions.forgetInView();
     plan.transformDownWithSubqueries(new PlanRewrite<>(this::look));
     QueryPlanningTracker.get().foreach(it -> BEGAN_AT.putIfAbsent(it, System.nanoTime()));
     return plan;
@@ -65,7 +67,9 @@ public record InvalidateStaleTables(SparkSession session) implements PlanRule {
     for (QualifiedTableName key : PrivateMembers.cachedTableNames(catalog)) {
       if (key.name().equalsIgnoreCase(name)
           && catalog.getCachedTable(key) instanceof LogicalRelation known
-          && (lacksBuckets(known) || !RefreshFileLists.isCurrent(known, session))) {
+          && (lacksBuckets(known)
+              || SharedOptions.differsFromTable(known)
+              || !RefreshFileLists.isCurrent(known, session))) {
         catalog.invalidateCachedTable(key);
       }
     }

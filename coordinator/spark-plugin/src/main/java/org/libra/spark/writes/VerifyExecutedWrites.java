@@ -5,6 +5,7 @@ import org.apache.spark.sql.catalyst.analysis.ResolvedIdentifier;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.V2CreateTableAsSelectPlan;
 import org.apache.spark.sql.classic.SparkSession;
+import org.apache.spark.sql.execution.CommandResultExec;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.execution.SparkPlan;
@@ -54,7 +55,9 @@ public final class VerifyExecutedWrites {
     String id = DriverContext.localProperty(SQLExecution.EXECUTION_ID_KEY());
     QueryExecution execution =
         id == null ? null : SQLExecution.getQueryExecution(Long.parseLong(id));
+    // A command that has already run is planned once more if its result is collected.
     if (execution == null
+        || plan instanceof CommandResultExec
         || AddTableLocks.commands(execution.logical()).isEmpty()
         || !CallStack.isPreparingRootOfExecution()) {
       return;

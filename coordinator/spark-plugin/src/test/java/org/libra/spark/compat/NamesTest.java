@@ -88,6 +88,8 @@ class NamesTest {
   void sparkHasEachPrivateMember() throws ReflectiveOperationException {
     assertEquals(
         org.sparkproject.guava.cache.Cache.class, PrivateMembers.relationCache().getType());
+    assertTrue(
+        scala.collection.Map.class.isAssignableFrom(PrivateMembers.optionsOfIndex().getType()));
     assertEquals(List.of(), PrivateMembers.cachedData(new CacheManager()));
     assertEquals(Map.of(), PrivateMembers.tempVariables(new TempVariableManager()));
     for (FunctionCase language : FunctionCase.values()) {
