@@ -29,6 +29,7 @@ import org.libra.spark.reuse.ResultReuse;
 import org.libra.spark.rights.CheckProcedureRights;
 import org.libra.spark.rights.CheckTableFormatRights;
 import org.libra.spark.rights.FilterTableLists;
+import org.libra.spark.rights.RefuseNestedCommands;
 import org.libra.spark.rights.RightsCheck;
 import org.libra.spark.scheduler.FindPreemptibleStages;
 import org.libra.spark.scheduler.ReturnCommandRowsFromDriver;
@@ -126,6 +127,7 @@ final class LibraExtensions {
     hooks.afterAnalysis(session -> new RecordSchemaOwner());
     hooks.afterAnalysis(FilterTableLists::new);
     hooks.beforeExecution(RightsCheck::new);
+    hooks.beforeExecution(session -> new RefuseNestedCommands());
     hooks.beforeExecution(FilterTableLists::beforeExecution);
     // After the check of rights, which must not see the policies' own tables. Before the refresh of
     // file lists and the result key, which must see them.

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
@@ -8,11 +9,19 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import org.apache.spark.sql.Dataset;
+import org.apache.spark.sql.catalyst.analysis.UnresolvedRelation;
+import org.apache.spark.sql.catalyst.plans.logical.Distinct;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
+import org.apache.spark.sql.catalyst.plans.logical.Union;
+import org.apache.spark.sql.classic.Dataset$;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.libra.spark.ServerWithRights.Session;
+import org.libra.spark.common.Errors;
+import org.libra.spark.common.PlanRewrite;
+import org.libra.spark.common.Plans;
 import org.libra.spark.compat.Reflection;
 
 /** Lists of tables and views, beside a catalog that cannot be loaded. */
@@ -77,5 +86,34 @@ class ListsTest {
   @Test
   void completionHasTheCurrentSchema() {
     assertEquals("[names,view][pay,table]", list("'what': 'current-names'"));
+  }
+
+  /** Spark Connect builds such plans, but SQL does not. */
+  @Test
+  void aListInsideAnotherPlanHasNoHiddenNames() {
+    LogicalPlan tables = parse("SHOW TABLES");
+    String shown = rowsOf(new Distinct(tables));
+    assertTrue(shown.contains("pay") && !shown.contains("hidden"), shown);
+    LogicalPlan views = parse("SHOW VIEWS");
+    LogicalPlan inSubquery =
+        parse("SELECT (SELECT min(viewName) FROM x)")
+            .transformUpWithSubqueries(
+                new PlanRewrite<LogicalPlan>(it -> it instanceof UnresolvedRelation ? views : it));
+    for (LogicalPlan plan :
+        List.of(
+            new Union(Plans.seq(List.of(views, parse("SHOW VIEWS"))), false, false), inSubquery)) {
+      String error = assertThrows(Exception.class, () -> rowsOf(plan)).toString();
+      assertTrue(error.contains("a statement of its own"), error);
+    }
+    server.grant("MODIFY", "hr.pay", "bob");
+    bob.run("BEGIN FROM range(0) INSERT INTO pay SELECT id INSERT INTO pay SELECT id + 1; END");
+  }
+
+  private static LogicalPlan parse(String sql) {
+    return Errors.orThrow(() -> bob.spark().sessionState().sqlParser().parsePlan(sql));
+  }
+
+  private static String rowsOf(LogicalPlan plan) {
+    return bob.as(() -> Dataset$.MODULE$.ofRows(bob.spark(), plan).collectAsList().toString());
   }
 }

@@ -67,7 +67,8 @@ public record FilterTableLists(SparkSession session) implements PlanRule {
     return plan ->
         (plan instanceof ShowTablesCommand || plan instanceof ShowViewsCommand) && !seesAll()
             ? new FilterTableLists(session).filtered((RunnableCommand) plan)
-            : plan;
+            // A command below other operators of a Spark Connect request is the root only now.
+            : new FilterTableLists(session).apply(plan);
   }
 
   private static boolean seesAll() {
