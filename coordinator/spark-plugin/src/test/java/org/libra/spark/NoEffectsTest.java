@@ -273,6 +273,12 @@ class NoEffectsTest {
   }
 
   @Test
+  void aRefusalOfTheQueryAlsoNamesThePrivilegeForTheNewTable() {
+    String answer = test.server.client("bob").sql("CREATE TABLE own.t USING csv AS TABLE hr.staff");
+    assertTrue(answer.matches("(?s).*GRANT CREATE .*GRANT SELECT .*"), answer);
+  }
+
+  @Test
   void aSchemaMayHaveTheNameOfAFormat() {
     test.run("admin", "CREATE SCHEMA json", "CREATE VIEW json.one AS SELECT 1 a");
     test.server.spark.grant("SELECT", "json.one", "vic");

@@ -22,6 +22,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.SupervisingCommand;
 import org.apache.spark.sql.catalyst.plans.logical.TableSpecBase;
 import org.apache.spark.sql.catalyst.plans.logical.UnresolvedDataSource;
+import org.apache.spark.sql.catalyst.plans.logical.V2CreateTablePlan;
 import org.apache.spark.sql.catalyst.streaming.WriteToStreamStatement;
 import org.apache.spark.sql.catalyst.trees.TreePattern$;
 import org.apache.spark.sql.classic.SparkSession;
@@ -61,11 +62,19 @@ final class UnresolvedPlan {
     names = new UnresolvedNames(user, session);
     functions = new FunctionArguments(user, session);
     add(plan, Right.SELECT);
+    // The refusal also names what the later check would ask for next.
+    if (plan instanceof V2CreateTablePlan create
+        && create.name() instanceof UnresolvedIdentifier table
+        && Grants.current().isEnforcedFor(user)
+        && !missing().isEmpty()
+        && !names.addIfFolder(CollectionConverters.asJava(table.nameParts()))) {
+      needs.addCreation(CollectionConverters.asJava(table.nameParts()), user);
+    }
   }
 
   List<RequiredRight> missing() {
-    List<RequiredRight> missing = new ArrayList<>(names.missing());
-    missing.addAll(needs.missingPrivileges());
+    List<RequiredRight> missing = new ArrayList<>(needs.missingPrivileges());
+    missing.addAll(names.missing());
     missing.addAll(functions.missing());
     return missing;
   }
