@@ -97,6 +97,7 @@ final class LibraExtensions {
     configure(context);
     keepSentResponses(context.conf());
     SessionSettings.findExtensions(context);
+    HideCatalogSettings.redactUrls(context.conf());
     OperationTracker.startListening(context);
     ProfileCollector.startListening(context);
     SparkThreads.startNewThreadForEachFlow();

@@ -1,6 +1,7 @@
 package org.libra.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.unitycatalog.spark.UCSingleCatalog;
 import java.nio.file.Path;
@@ -24,7 +25,7 @@ class BuiltInCatalogsTest extends CatalogConformance {
             CatalogAdapter.JDBC,
             "",
             JDBCTableCatalog.class.getName(),
-            "url=jdbc:derby:memory:conformance;create=true"),
+            "url=jdbc:derby:memory:conformance;create=true;password=sesame"),
         new Subject(
             "declared",
             CatalogAdapter.UNITY,
@@ -84,5 +85,13 @@ class BuiltInCatalogsTest extends CatalogConformance {
 
     server.grant("PATH", url, "lou");
     run("lou", copy, change);
+  }
+
+  @Test
+  void errorOfJdbcCatalogHidesPasswordInUrl() {
+    use(subjects.get(1));
+    String error =
+        session("bob").attempt("CREATE TABLE derby.hr.wide (" + "c".repeat(200) + " INT)");
+    assertTrue(error.contains("FAILED_JDBC") && !error.contains("sesame"), error);
   }
 }

@@ -2,6 +2,7 @@ package org.libra.spark.settings;
 
 import java.util.List;
 import java.util.regex.Pattern;
+import org.apache.spark.SparkConf;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.KeyValue;
@@ -11,6 +12,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LocalRelation;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.classic.SparkSession;
 import org.apache.spark.sql.execution.command.SetCommand;
+import org.libra.spark.catalogs.CatalogAdapter;
 import org.libra.spark.common.PlanRule;
 import org.libra.spark.common.Plans;
 import org.libra.spark.grants.Caller;
@@ -79,6 +81,17 @@ public record HideCatalogSettings(SparkSession session) implements PlanRule {
         }
       }
       return changed.build();
+    }
+  }
+
+  /**
+   * Makes Spark redact a JDBC URL that has a secret. The errors of a JDBC catalog quote its URL.
+   */
+  public static void redactUrls(SparkConf server) {
+    if (CatalogAdapter.configured(server).containsValue(CatalogAdapter.JDBC)) {
+      server.setIfMissing(
+          "spark.redaction.string.regex",
+          "(?i)(?<=jdbc:)\\S{0,2000}(password|pwd|token|secret|@)\\S*");
     }
   }
 }
