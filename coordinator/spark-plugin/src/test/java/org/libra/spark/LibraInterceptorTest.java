@@ -4,12 +4,15 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.ArrayList;
 import java.util.List;
+import org.apache.commons.lang3.reflect.FieldUtils;
 import org.apache.spark.connect.proto.ConfigRequest;
 import org.apache.spark.connect.proto.ConfigResponse;
 import org.apache.spark.connect.proto.ExecutePlanRequest;
 import org.apache.spark.sql.classic.SparkSession;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
+import org.libra.spark.common.DriverContext;
 import org.libra.spark.grants.Grants;
 import org.libra.spark.protocol.CallRequest;
 import org.libra.spark.protocol.Json;
@@ -22,6 +25,12 @@ import org.sparkproject.connect.grpc.ServerCall;
 import org.sparkproject.connect.grpc.Status;
 
 class LibraInterceptorTest {
+
+  /** These tests run without Spark. An earlier test of this JVM may have stopped its own. */
+  @BeforeAll
+  static void forgetStoppedContext() throws IllegalAccessException {
+    FieldUtils.writeStaticField(DriverContext.class, "last", null, true);
+  }
 
   @AfterEach
   void forget() {
