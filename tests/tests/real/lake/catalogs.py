@@ -19,7 +19,7 @@ def creator_owns_jdbc_table_until_hand_over():
     call("alice", "POST", "rights", {"right": "SELECT", "object": "db.hr.pay", "to": "user:bob"})
     equal(bob("SELECT * FROM db.hr.pay"), [(4711,)])
     reader = session("reader").read.option("sessionInitStatement", "VALUES 1")
-    fails(lambda: reader.table("db.hr.pay").collect(), DENIED, "sessioninitstatement")
+    fails(lambda: reader.table("db.hr.pay").collect(), DENIED, "sessionInitStatement")
     shell("libra admin users hand-over alice --to bob")
     fails(lambda: alice("SELECT * FROM db.hr.pay"), DENIED)
     bob("DROP TABLE db.hr.pay")
