@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs two object stores, and the jars of s3a, Delta Lake and Iceberg for Spark 4.1. Prints the variables that name them:
+# Installs two object stores, and the jars of s3a, Delta Lake, Iceberg and Kafka for Spark 4.1. Prints the variables that name them:
 #
 #   eval "$(tests/lake.sh)"
 #
@@ -26,5 +26,9 @@ for artifact in io.delta:delta-{spark_4.1_2.13,storage,kernel-{api,defaults,unit
   jars+="${jars:+:}$(./jar.sh "$artifact")"
 done
 committers="$(./jar.sh org.apache.spark:spark-hadoop-cloud_2.13:4.1.4)"
-printf 'export LIBRA_TEST_MINIO=%q LIBRA_TEST_WEED=%q LIBRA_TEST_LAKE=%q LIBRA_TEST_CLOUD_COMMITTERS=%q\n' \
-  "$minio" "$weed" "$jars" "$committers"
+kafka=''
+for artifact in org.apache.spark:spark-{sql,token-provider}-kafka-0-10_2.13:4.1.4 org.apache.kafka:kafka-clients:3.9.1; do
+  kafka+="${kafka:+:}$(./jar.sh "$artifact")"
+done
+printf 'export LIBRA_TEST_MINIO=%q LIBRA_TEST_WEED=%q LIBRA_TEST_LAKE=%q LIBRA_TEST_CLOUD_COMMITTERS=%q LIBRA_TEST_KAFKA=%q\n' \
+  "$minio" "$weed" "$jars" "$committers" "$kafka"

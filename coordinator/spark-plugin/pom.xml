@@ -75,6 +75,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.2</version>
         <configuration>
+          <excludedGroups>lake</excludedGroups>
           <!-- Spark reads memory of the JVM that is closed to libraries. -->
           <argLine>
             -XX:TieredStopAtLevel=1

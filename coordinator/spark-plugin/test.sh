@@ -16,11 +16,7 @@ set -eu
 here="$(cd "$(dirname "$0")" && pwd)"
 tags=--exclude-tag=lake lake=
 if [ "${1:-}" = --lake ]; then
-  tags=--include-tag=lake lake=":${LIBRA_TEST_LAKE:?--lake needs the variables that tests/lake.sh prints}:$LIBRA_TEST_RANGER"
-  for artifact in org.apache.spark:spark-sql-kafka-0-10_2.13:4.1.4 org.apache.spark:spark-token-provider-kafka-0-10_2.13:4.1.4 \
-    org.apache.kafka:kafka-clients:3.9.1; do
-    lake="$lake:$("$here/../../tests/jar.sh" "$artifact")"
-  done
+  tags=--include-tag=lake lake=":${LIBRA_TEST_LAKE:?--lake needs the variables that tests/lake.sh prints}:$LIBRA_TEST_KAFKA:$("$here/../../tests/ranger.sh")"
   shift
 fi
 case "${1:-}" in

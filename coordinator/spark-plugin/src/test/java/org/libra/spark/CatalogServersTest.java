@@ -26,6 +26,7 @@ class CatalogServersTest extends CatalogConformance {
           ICEBERG,
           "type=rest",
           "uri=http://127.0.0.1:19120/iceberg",
+          "view-endpoints-supported=true",
           "header.X-Iceberg-Access-Delegation=vended-credentials");
 
   @Override
