@@ -1,11 +1,15 @@
 """The fixed cases of policies. Alice owns the tables, and Bob attacks them."""
 
 import json
+import os
+import subprocess
+import sys
 import tempfile
 import uuid
+from pathlib import Path
 
 from libra_kit import LivySession, Rest, equal, eventually, fails, run_cases, wait_until
-from libra_kit.users import PORTS, TOKENS, api, session, shell, tool
+from libra_kit.users import PORTS, TOKENS, api, remote, session, shell, tool
 from queries import FRAMES, SQL
 from world import ORDER, Tables, admin, alice, bob, create_schema, denied, over_connect, run_all, without_mark
 
@@ -370,6 +374,23 @@ def a_policy_or_a_revoke_ends_a_stream(format):
     queries[2][1].stop()
 
 
+def dbt_inspects_and_copies_a_protected_source(format):
+    it = tables[format]
+    admin.sql(f"GRANT CREATE ON SCHEMA {it.twin} TO bob")
+    columns = f"adapter.get_columns_in_relation(adapter.get_relation(none, '{it.hr}', 'pay'))"
+    files = {
+        "dbt_project.yml": "{name: hr, profile: hr, flags: {send_anonymous_usage_stats: false}}",
+        "profiles.yml": "hr: {target: t, outputs: {t: {type: spark, method: session, host: none, schema: %s}}}" % it.twin,
+        "models/copy.sql": "{{ config(materialized='table') }} SELECT {{ %s | map(attribute='name') | join(',') }} FROM %s" % (columns, it.pay),
+    }
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "models").mkdir()
+        for name, text in files.items():
+            Path(folder, name).write_text(text)
+        subprocess.run([Path(sys.executable).with_name("dbt"), "run"], cwd=folder, env=os.environ | {"SPARK_REMOTE": remote("bob")}, check=True)
+    equal(bob.sql(f"SELECT * FROM {it.twin}.copy ORDER BY id"), bob.sql(f"SELECT * FROM {it.pay} ORDER BY id"))
+
+
 def cases():
     create_schema("shared")
     formats = ORDER["formats"]
@@ -385,6 +406,7 @@ def cases():
     yield hidden_columns_are_refused_only_where_needed
     yield changes_count_at_once_on_all_nodes_and_ports
     if not IS_SHORT:
+        yield dbt_inspects_and_copies_a_protected_source, formats[0]
         yield partitions_are_pruned_and_errors_name_no_file
         yield own_mistakes_stay_readable_and_errors_keep_their_state
         yield a_policy_that_fails_on_a_row_gives_null

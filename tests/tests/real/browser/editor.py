@@ -120,6 +120,7 @@ def names_are_completed_while_others_run(page, given):
 
 
 def tabs_belong_to_one_user(page, given):
+    given["ends_logins"] = True
     node, tokens = given["nodes"][0], given["tokens"]
     sign_in(page, f"{node}/sql", tokens["ann"])
     editor, other = Editor(page), Editor(page.context.new_page())

@@ -61,6 +61,8 @@ def watch(context, given, wrong):
         is_expected = is_expected or "409 (Conflict)" in message.text
         # A Spark that has just started can be too slow for the editor's lists. The editor says so.
         is_expected = is_expected or ("/sql/names?" in url and "status of 504" in message.text)
+        # The editor's tree may still be loading when a login ends.
+        is_expected = is_expected or (given.get("ends_logins") and "/sql/names?" in url and "status of 401" in message.text)
         if message.type == "error" and not is_expected:
             wrong.append(f"the console says: {message.text} {message.location}")
 

@@ -227,7 +227,13 @@ public final class PathRights {
           if (isRelative
               && !Grants.current().allows(new RequiredRight(caller, Right.PATH, object))) {
             // The full path would tell the server's working directory.
-            rights.refuse("use the path '" + text + "', because it is relative", caller);
+            rights.need(
+                Right.OWN,
+                Securable.forbiddenAction(
+                    "use the relative path '" + text + "'",
+                    "No grant of PATH covers it. Write the absolute path to see which grant is"
+                        + " needed."),
+                caller);
           } else {
             rights.need(Right.PATH, object, caller);
           }
