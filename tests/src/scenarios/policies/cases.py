@@ -104,6 +104,10 @@ def each_query_equals_its_twin(format):
     for name, action in FRAMES.items():
         if not IS_SHORT:
             compare(f"DataFrame: {name}", lambda schema: action(spark.table(f"{schema}.pay")))
+    # With this setting, an empty partition of the mapping table would count as a row.
+    sql = f"SET spark.sql.optimizer.metadataOnly = true;; SELECT DISTINCT dt FROM {it.pay}"
+    if not IS_SHORT:
+        denied(lambda: run_all(over_connect(session("bob")), sql))
     assert not problems, "\n".join(problems)
 
 

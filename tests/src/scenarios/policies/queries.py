@@ -46,7 +46,6 @@ SQL = {
     "error of a visible row": "SELECT id FROM $.pay WHERE CAST(ssn AS INT) > 0",
     "rules off": "SET spark.sql.optimizer.excludedRules = org.libra.spark.policies.OptimizeBarriers;; SELECT * FROM $.pay WHERE id > 0",
     "new analyser": "SET spark.sql.analyzer.singlePassResolver.enabledTentatively = true;; SELECT id, ssn FROM $.pay",
-    "metadata only": "SET spark.sql.optimizer.metadataOnly = true;; SELECT DISTINCT dt FROM $.pay",
     "V2 reader": "SET spark.sql.sources.useV1SourceList = csv;; SET spark.sql.parquet.aggregatePushdown = true;; SELECT max(salary), count(*) FROM $.pay",
     "shadow a function": "CREATE OR REPLACE TEMPORARY FUNCTION md5() RETURNS STRING RETURN 1;; SELECT ssn FROM $.pay",
     "shadow a table": "CREATE OR REPLACE TEMPORARY VIEW acl AS SELECT 'bob' usr, 'us' region;; SELECT id FROM $.pay",
