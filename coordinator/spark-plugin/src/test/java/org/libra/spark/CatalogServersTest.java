@@ -3,9 +3,9 @@ package org.libra.spark;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.libra.spark.LakeCatalogsTest.ICEBERG;
 
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
-import java.nio.file.Path;
 import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
