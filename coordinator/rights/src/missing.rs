@@ -31,7 +31,7 @@ impl<'a> GrantIndex<'a> {
     }
 }
 
-/// Whether a refusal has the GRANT statement for this right, as the plug-in's `RequiredRight.java` writes it.
+/// Whether an error message suggests this grant. The plug-in's `RequiredRight.java` writes that suggestion.
 pub fn asks_for(message: &str, grant: &Grant) -> bool {
     if !message.contains(&grant.to) {
         return false;

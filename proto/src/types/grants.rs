@@ -254,7 +254,7 @@ impl Grant {
         self.applies_to_name(other.kind(), &other.name)
     }
 
-    /// Like [`Self::applies_to_object`]. A table and a schema of one name are different objects.
+    /// Whether the grant covers the object of this kind and name. A table and a schema of one name are different objects.
     pub fn applies_to_name(&self, kind: ObjectKind, name: &[String]) -> bool {
         match (self.kind(), kind) {
             (ObjectKind::Path, ObjectKind::Path) => {

@@ -10,7 +10,7 @@ use super::{Outcome, Step, done, malformed};
 // Every node and every Spark server keeps all records in memory.
 const MAX_RECORD_BYTES: usize = 4 << 10;
 const MAX_TOTAL_BYTES: usize = 8 << 20;
-/// So that one user's objects cannot take all the room.
+/// This quota keeps one user from exhausting the total limit.
 const MAX_OWNER_BYTES: usize = 2 << 20;
 
 impl Step<'_> {

@@ -10,6 +10,8 @@ import java.util.Map;
 import org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog;
 import org.junit.jupiter.api.Test;
 import org.libra.spark.catalogs.CatalogAdapter;
+import org.libra.spark.compat.CaseClass;
+import scala.Option;
 
 /** Runs the conformance suite on the catalogs that need only Spark's jars. */
 class BuiltInCatalogsTest extends CatalogConformance {
@@ -60,11 +62,11 @@ class BuiltInCatalogsTest extends CatalogConformance {
         "bob",
         "CREATE TABLE $c.hr.own (id INT, salary INT) $using",
         "DECLARE name = 'hr.own'",
-        "CREATE TEMP VIEW chosen AS SELECT * FROM IDENTIFIER(name)" + other,
+        "CREATE TEMP VIEW chosen AS SELECT name, * FROM IDENTIFIER(name)" + other,
         "SET VAR name = 'hr.remote'",
         "CREATE TEMP VIEW plain AS SELECT * FROM hr.remote");
     denied("bob", "SELECT * FROM hr.remote" + other);
-    fails("bob", "SELECT * FROM chosen", "");
+    fails("bob", "SELECT * FROM chosen", "the option dbtable");
     assertEquals("", run("bob", "SELECT * FROM plain" + other));
   }
 
@@ -93,5 +95,22 @@ class BuiltInCatalogsTest extends CatalogConformance {
     String error =
         session("bob").attempt("CREATE TABLE derby.hr.wide (" + "c".repeat(200) + " INT)");
     assertTrue(error.contains("FAILED_JDBC") && !error.contains("sesame"), error);
+  }
+
+  @Test
+  void optionsCannotPointKafkaTableAtAnotherTopic() {
+    use(subjects.get(0));
+    run("alice", "CREATE TABLE $c.hr.events (value BINARY) USING parquet");
+    // The refusal precedes the analysis, so the test needs no connector.
+    var metastore = session("admin").spark().sharedState().externalCatalog();
+    metastore.alterTable(
+        CaseClass.copy(metastore.getTable("hr", "events"), "provider", Option.apply("kafka")));
+    fails(
+        "analyst", "SELECT * FROM hr.events WITH ('subscribe' = 'other')", "the option subscribe");
+    fails(
+        "analyst",
+        "SELECT * FROM hr.events WITH ('startingOffsets' = 'earliest')",
+        "Failed to find data source: kafka");
+    metastore.dropTable("hr", "events", false, false);
   }
 }

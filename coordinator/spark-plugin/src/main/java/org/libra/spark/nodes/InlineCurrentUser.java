@@ -49,7 +49,7 @@ public record InlineCurrentUser(SparkSession session) implements PlanRule {
                         : it instanceof IsMember test ? forUser(test, Caller.current()) : it));
   }
 
-  /** Returns an expression as it is for this user, who need not be the caller. */
+  /** Evaluates current_user() and is_member() for this user, who need not be the caller. */
   public static Expression asSeenBy(Caller user, Expression expression) {
     return Plans.rewriteParts(
         expression,

@@ -35,15 +35,15 @@ import scala.jdk.javaapi.CollectionConverters;
  * created, replaced, renamed and dropped.
  *
  * <p>The catalog and Libra's registry have no common transaction. So the record of a table is
- * removed before the table goes, and stored after it has come. A crash in between leaves the table
- * to the owner of its schema.
+ * removed before a DROP, and stored after a CREATE. A crash in between leaves the table to the
+ * owner of its schema.
  */
 public record RecordOwners(SparkSession session) implements PlanRule {
   /** The names that commands have for {@code IF NOT EXISTS}. */
   private static final List<String> IF_NOT_EXISTS =
       List.of("allowExisting", "ifNotExists", "ignoreIfExists");
 
-  /** Is set while the wrapped command runs, which passes this rule again. */
+  /** Prevents recursion: Spark applies this rule to the wrapped command too. */
   private static final ThreadLocal<Boolean> IS_RUNNING = ThreadLocal.withInitial(() -> false);
 
   @Override
@@ -172,7 +172,7 @@ public record RecordOwners(SparkSession session) implements PlanRule {
     record.ifPresent(it -> store(next, it.owner(), it.objectId()));
   }
 
-  /** Runs a command that frees the name of a table. The record returns if the table has stayed. */
+  /** Runs a command that frees the name of a table. Restores the record if the table remains. */
   private void vacate(LogicalPlan command, Securable table) {
     Optional<GrantMessages.Ownership> record = recordOf(table);
     remove(table);

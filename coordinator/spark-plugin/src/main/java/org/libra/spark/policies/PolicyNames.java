@@ -94,7 +94,10 @@ final class PolicyNames {
     use(query.expressions().head());
   }
 
-  /** Only Spark puts a projection directly on a relation. The text's own lie above an alias. */
+  /**
+   * Detects the projection with which Spark pads CHAR columns. A policy's own projection has an
+   * alias below it.
+   */
   private static boolean padsColumns(LogicalPlan node) {
     return node instanceof Project it && VisibleRows.isRelation(it.child());
   }
