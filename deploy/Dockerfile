@@ -18,7 +18,7 @@ COPY . .
 ENV CARGO_PROFILE_RELEASE_STRIP=debuginfo
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --release --locked -p libra-coordinator --bin libra \
+    cargo build --release --locked --package libra \
     && install -D target/release/libra /out/libra \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /out/ca-certificates.crt
 

@@ -10,11 +10,6 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - uses: ./.github/actions/tools
-      - run: .ci/run
+    uses: ./.github/workflows/tier.yml
+    with:
+      tier: ci

@@ -8,6 +8,11 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/tier.yml
+    with:
+      tier: ci
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
@@ -18,9 +23,6 @@ jobs:
       - name: Check that the tag names the version of Cargo.toml
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: ./.github/actions/tools
-      - run: .ci/run
-      - name: Make room for the release build
-        run: cargo clean
       - run: deploy/release
       - uses: actions/upload-artifact@v4
         with:
@@ -29,7 +31,7 @@ jobs:
 
   # A maintainer reads the draft, and publishes it. Only this job may write, and it runs no code of the repository.
   draft:
-    needs: build
+    needs: [test, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

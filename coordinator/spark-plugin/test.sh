@@ -6,6 +6,7 @@
 #
 # With a version from the file spark-versions, it builds the jar as a release does, and tests it on the newest patch
 # release. Packages and classes are named below org.libra.spark: `compat`, `rights.GrantsTest`. Default: all.
+# `rights.GrantsTest#NAME` selects one method. Do not mix that with packages or whole classes.
 # With --lake as the first argument, it runs the tests that need Delta Lake and Iceberg, which are for Spark 4.1.
 # Without a version, LIBRA_TEST_PLUGIN can name a jar that is already built for SPARK_HOME.
 # With LIBRA_TEST_TIER=short, ResultKeyTest tries fewer examples. RightsClockTest judges time only with `long`.
@@ -34,6 +35,7 @@ esac
 selected=
 for name in "$@"; do
   case "$name" in
+    *Test\#*) selected="$selected --select-class org.libra.spark.${name%#*} --include-methodname=.+#${name#*#}" ;;
     *Test) selected="$selected --select-class org.libra.spark.$name" ;;
     *) selected="$selected --select-package org.libra.spark.$name" ;;
   esac

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes, with the images that images.sh has built. Then two users run batches and
 # work in a server group there (kubernetes.py). node.sh says what must be installed. SPARK_HOME must name a PySpark, and
-# LIBRA_TEST_CLIENTS the venv of tests/clients: `tests/run build` puts both into its cache.
+# LIBRA_TEST_CLIENTS the venv of tests/clients: `tests/run` puts both into its cache.
 #
 #   deploy/check/kubernetes.sh path/of/libra
 set -euo pipefail

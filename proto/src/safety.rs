@@ -6,8 +6,8 @@
 //! `libra serve` reads the switches once at its start from the environment variable [`VARIABLE`]. Tests can also set
 //! them with [`turn_off`].
 //!
-//! **Invariant:** no build for users can turn off a safety mechanism: the feature is on in test builds only. A
-//! mechanism that is off stays off until the process ends.
+//! **Invariant:** no release can turn off a safety mechanism: the feature is on only in the build that the tests share
+//! with `cargo dev`. A mechanism that is off stays off until the process ends.
 
 #[cfg(feature = "safety-switches")]
 mod switches;

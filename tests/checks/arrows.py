@@ -42,9 +42,11 @@ MAY_DECLARE = {
     "libra-thrift": {"libra-front"},
     "libra-admin": {"libra-front"},
     "libra-coordinator": {"libra-dev", "libra-cli", "libra-rest", "libra-connect", "libra-flight", "libra-livy", "libra-thrift", "libra-admin", "libra-drivers"},
+    "libra": {"libra-coordinator"},
     "libra-dev": {"libra-spark-plugin"},
     "libra-tests": {"libra-api", "libra-dev"},
     "libra-whitebox": {"libra-coordinator", "libra-tests"},
+    "libra-features": {"libra-whitebox"},
 }
 # Packages for the command line, log output and HTTP servers.
 EDGE = {"axum", "clap", "tracing-subscriber", "utoipa"}
@@ -165,6 +167,8 @@ def crossed_by_names(crates):
             if path.name == "tests.rs" or "tests" in path.relative_to(source).parts:
                 continue
             text, name = path.read_text(encoding="utf-8"), path.relative_to(ROOT)
+            if re.search(r"\bdebug_assert\w*!", text) and crate["name"] != "libra-registry":
+                yield f"{name}: no build runs this crate's debug assertions; see .cargo/config.toml"
             if path not in pure:
                 if SAYS_PURE.search(text):
                     yield f"{name}: says PURE; name it in {pathlib.Path(__file__).name}"

@@ -141,7 +141,7 @@ def check_addresses(folder):
 
 def prepare(binaries, folder):
     """Makes a folder that looks like the built source tree; returns the environment."""
-    built = folder / "target/quick"
+    built = folder / "target/debug"
     built.parent.mkdir()
     built.symlink_to(binaries)
     shutil.copytree(ROOT / "deploy/examples", folder / "deploy/examples")

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 
 use crate::harness::{
-    Cluster, ClusterBuilder, Marker, Profile, State, Statement, Submit, built_binary, until,
+    Cluster, ClusterBuilder, Marker, State, Statement, Submit, built_binary, until,
 };
 use crate::stub::engine::Settings;
 use crate::stub::process::StubProcess;
@@ -26,7 +26,7 @@ pub const NOWHERE: &str = "sc://127.0.0.1:1";
 /// # Errors
 /// If its binary is missing or does not start.
 pub async fn stub() -> Result<Arc<StubProcess>> {
-    let binary = built_binary("stub-spark", "libra-tests")?;
+    let binary = built_binary("stub-spark")?;
     Ok(Arc::new(
         StubProcess::start(&binary, &Settings::default()).await?,
     ))
@@ -36,12 +36,6 @@ pub async fn stub() -> Result<Arc<StubProcess>> {
 #[must_use]
 pub fn three_nodes(stub: &StubProcess) -> ClusterBuilder {
     Cluster::on(stub.connection_string())
-}
-
-/// Like [`three_nodes`], but a short stall causes no election and moves no session.
-#[must_use]
-pub fn patient_nodes(stub: &StubProcess) -> ClusterBuilder {
-    three_nodes(stub).profile(Profile::Patient)
 }
 
 /// A statement with a directive for the stub and a unique marker.

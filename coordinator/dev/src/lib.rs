@@ -48,7 +48,9 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use class_archive::MissingArchive;
 use metastore::Metastore;
 use nodes::Nodes;
+pub use options::HELP;
 use options::{Options, Parsed};
+use ports::Ports;
 use programs::Pyspark;
 use settings::Settings;
 use spark::Spark;
@@ -92,7 +94,7 @@ fn start(
     let options = match options::parse(arguments.iter().cloned()) {
         Ok(Parsed::Run(options)) => options,
         Ok(Parsed::Help) => {
-            print(options::HELP);
+            print(HELP);
             return ExitCode::SUCCESS;
         }
         Err(error) => {
@@ -160,36 +162,17 @@ fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Re
     let pyspark = pyspark
         .map(|pyspark| lake::prepare(pyspark, options, &mut settings, &examples, stop))
         .transpose()?;
-    let mut ports = ports::Ports::default();
-    let mut metastore = match &pyspark {
-        Some(pyspark) if !settings.has_catalog() => {
+    let mut ports = Ports::default();
+    let (mut backend, mut metastore) = match &pyspark {
+        Some(pyspark) => ports.start_servers(|ports| {
             let plugin = plugin.as_deref();
-            Some(Metastore::start(
-                pyspark, plugin, options, &settings, &mut ports,
-            )?)
-        }
-        Some(_) | None => None,
+            start_spark(pyspark, plugin, options, &mut settings, ports, stop)
+        })?,
+        None => (
+            Backend::Remote(options.spark_remote.clone().unwrap_or_default()),
+            None,
+        ),
     };
-    if let Some(metastore) = &metastore {
-        settings.use_catalog(metastore.catalog());
-    }
-    let mut backend = match pyspark {
-        Some(pyspark) if options.isolated || options.elastic => {
-            let cluster = Standalone::start(&pyspark, &settings, &mut ports, stop)?;
-            Backend::Cluster(Box::new(cluster))
-        }
-        Some(pyspark) => {
-            let plugin = plugin.as_deref();
-            let spark = Spark::start(&pyspark, plugin, options, &settings, &mut ports, stop)?;
-            Backend::Server(Box::new(spark))
-        }
-        None => Backend::Remote(options.spark_remote.clone().unwrap_or_default()),
-    };
-    if let Some(metastore) = &mut metastore {
-        metastore
-            .server
-            .until_ready(stop, |server| Ok(server.answers()))?;
-    }
     let mut nodes = Nodes::start(
         &libra,
         options,
@@ -206,6 +189,36 @@ fn start_all(mut pyspark: Option<Pyspark>, options: &Options, stop: &Stop) -> Re
     served?;
     say("Spark and Libra have stopped");
     Ok(())
+}
+
+/// Starts Spark, and beside it a metastore unless the user has named a catalog. Waits until both are ready.
+fn start_spark(
+    pyspark: &Pyspark,
+    plugin: Option<&Path>,
+    options: &Options,
+    settings: &mut Settings,
+    ports: &mut Ports,
+    stop: &Stop,
+) -> Result<(Backend, Option<Metastore>)> {
+    let mut metastore = (settings.has_own_catalog || !settings.has_catalog())
+        .then(|| Metastore::start(pyspark, plugin, options, settings, ports))
+        .transpose()?;
+    if let Some(metastore) = &metastore {
+        settings.use_catalog(metastore.catalog());
+    }
+    let backend = if options.isolated || options.elastic {
+        Backend::Cluster(Box::new(Standalone::start(pyspark, settings, ports, stop)?))
+    } else {
+        Backend::Server(Box::new(Spark::start(
+            pyspark, plugin, options, settings, ports, stop,
+        )?))
+    };
+    if let Some(metastore) = &mut metastore {
+        metastore
+            .server
+            .until_ready(stop, |server| Ok(server.listens()))?;
+    }
+    Ok((backend, metastore))
 }
 
 /// Path of the lock file of a data folder. The watchdogs of all programs that use the folder share the lock.
@@ -345,7 +358,7 @@ impl Stop {
 
 /// Starts cargo to build the program `libra`. The build runs while Spark is installed.
 fn start_build() -> Result<Child> {
-    say("building libra; this takes some minutes the first time");
+    say("building libra; the first build takes about 10 minutes on two cores");
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     // `cargo run` sets variables such as `CARGO_PKG_NAME` for this program. If the build inherited these variables,
@@ -356,8 +369,9 @@ fn start_build() -> Result<Child> {
             command.env_remove(&*name);
         }
     }
+    // With `--workspace`, the tests can use this build too: see tests/features.
     command
-        .args(["build", "--profile", "quick", "--locked", "--bin", "libra"])
+        .args(["build", "--locked", "--workspace", "--bin", "libra"])
         .stdin(Stdio::null())
         .spawn()
         .context("cannot start cargo")

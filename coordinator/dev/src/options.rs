@@ -8,7 +8,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use lexopt::{Arg, Parser, ValueExt as _};
 
 /// What `--help` prints.
-pub(crate) const HELP: &str = "\
+/// The text of `libra dev --help`.
+pub const HELP: &str = "\
 Runs real Spark and Libra on this machine. Ctrl-C ends everything.
 
 Usage: libra dev [OPTIONS]

@@ -1,12 +1,12 @@
 //! Servers that `libra dev` starts again when they end: Spark, its metastore, and the parts of a Standalone cluster.
 
-use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::ports::{PortTaken, is_free, is_listening};
 use crate::watchdog::{self, Watched, describe, tail};
 use crate::{Stop, lock_file, say};
 
@@ -26,7 +26,7 @@ pub(crate) struct Server {
     /// What messages call the server, such as `the metastore`.
     name: &'static str,
     command: Command,
-    /// The server is back when this port of 127.0.0.1 accepts connections.
+    /// The server is back when it listens on this port.
     port: u16,
     pub(crate) log: PathBuf,
     lock: PathBuf,
@@ -73,17 +73,18 @@ impl Server {
         self.process.pid
     }
 
-    pub(crate) fn answers(&self) -> bool {
-        TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).is_ok()
+    pub(crate) fn listens(&self) -> bool {
+        self.pid().is_some_and(|pid| is_listening(pid, self.port))
     }
 
     /// Checks that the server still runs. This is for its first start: a server that fails then needs the user's help.
     ///
     /// # Errors
-    /// When the server has ended. The error contains the end of its log.
+    /// When the server has ended: [`PortTaken`], or else an error with the end of its log.
     pub(crate) fn check(&mut self) -> Result<()> {
         if let Some(status) = self.process.exit_status()? {
-            let (name, status) = (self.name, describe(status));
+            let (name, port, status) = (self.name, self.port, describe(status));
+            ensure!(is_free(port), PortTaken { port, server: name });
             bail!("{name} has ended ({status}); {}", self.log_end());
         }
         Ok(())
@@ -113,7 +114,7 @@ impl Server {
             ));
             self.state = State::Waiting(Instant::now() + self.pause);
             self.pause = MAX_PAUSE.min(self.pause * 2);
-        } else if self.state == State::Starting && self.answers() {
+        } else if self.state == State::Starting && self.listens() {
             let pid = self.pid().unwrap_or_default();
             say(&format!("{name} is back, as process {pid}"));
             self.state = State::Running;
@@ -144,7 +145,37 @@ impl Server {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
+    use crate::ports::Ports;
+
+    #[test]
+    fn a_server_whose_port_is_taken_after_its_selection_starts_on_another_port() {
+        const LISTEN: &str = "import signal, socket, sys; s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); signal.pause()";
+        let folder = tempfile::TempDir::new().unwrap();
+        std::fs::write(lock_file(folder.path()), "").unwrap();
+        let (wanted, mut other_program) = (Ports::default().take(0, "it"), None);
+        let server = Ports::default().start_servers(|ports| {
+            let port = ports.take(wanted, "it");
+            other_program.get_or_insert_with(|| TcpListener::bind(("127.0.0.1", port)).unwrap());
+            let mut command = Command::new("python3");
+            command.args(["-c", LISTEN, &port.to_string()]);
+            let mut server = Server::start(
+                "it",
+                command,
+                port,
+                folder.path().join("log"),
+                folder.path(),
+            )?;
+            server.until_ready(&Stop(Default::default()), |server| Ok(server.listens()))?;
+            Ok(server)
+        });
+        assert_ne!(
+            server.unwrap().port,
+            other_program.unwrap().local_addr().unwrap().port()
+        );
+    }
 
     #[test]
     fn a_server_that_ends_starts_again_after_longer_and_longer_pauses() {

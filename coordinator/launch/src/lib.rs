@@ -92,7 +92,7 @@ pub fn launch_hash(config: &Config) -> String {
         launch.hadoop.run_as,
     );
     let mut hash = Sha256::new_with_prefix(format!("{settings:?}"));
-    for (_, source) in libra_spark_plugin::SOURCES {
+    for (_, source) in libra_spark_plugin::sources() {
         hash.update(source);
     }
     format!("{:x}", hash.finalize())

@@ -1,15 +1,27 @@
 //! Finds or builds the jar of Libra's plug-in for Spark. The plug-in itself is in `src/main/java`.
-//!
-//! This crate contains the Java sources, so each change of them compiles all crates above it again. Keep those few.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::{env, fs, io, process};
 
 /// The files that `build.sh` needs: path and content.
-pub const SOURCES: &[(&str, &str)] = &include!(concat!(env!("OUT_DIR"), "/sources.rs"));
+pub type Sources = &'static [(&'static str, &'static str)];
+
+static SOURCES: OnceLock<Sources> = OnceLock::new();
+
+/// Sets the sources that [`build`] compiles. Only the first call counts.
+///
+/// The program embeds them. If this crate did, each change of Java would recompile all crates above it.
+pub fn register_sources(sources: Sources) {
+    SOURCES.get_or_init(|| sources);
+}
+
+/// The registered sources. Empty in a program that has none.
+pub fn sources() -> Sources {
+    SOURCES.get().copied().unwrap_or_default()
+}
 
 /// Returns the jar that a release of Libra has for the Spark in `spark_home`, if there is one. The jars are in
 /// `../share/libra`, seen from this program's folder.
@@ -47,7 +59,7 @@ pub fn build(spark_home: &Path, folder: &Path) -> io::Result<PathBuf> {
     // `/opt/spark` is often a symbolic link, and an upgrade changes either its target or the files in it.
     let mut hash = DefaultHasher::new();
     let home = spark_home.canonicalize().ok();
-    (SOURCES, home, spark_version(spark_home)).hash(&mut hash);
+    (sources(), home, spark_version(spark_home)).hash(&mut hash);
     let jar = folder.join(format!("libra-spark-{:016x}.jar", hash.finish()));
     if jar.is_file() {
         return Ok(jar);
@@ -61,7 +73,7 @@ pub fn build(spark_home: &Path, folder: &Path) -> io::Result<PathBuf> {
 }
 
 fn compile(work: &Path, spark_home: &Path, jar: &Path) -> io::Result<()> {
-    for (path, text) in SOURCES {
+    for (path, text) in sources() {
         let file = work.join(path);
         fs::create_dir_all(file.parent().unwrap_or(work))?;
         fs::write(file, text)?;
@@ -95,6 +107,7 @@ mod tests {
 
     #[test]
     fn a_failed_build_says_why_and_leaves_nothing() {
+        register_sources(&[("build.sh", include_str!("../build.sh"))]);
         let folder = tempfile::tempdir().unwrap();
         let error = build(Path::new("/no/spark"), folder.path()).unwrap_err();
         assert!(error.to_string().contains("is not a Spark"), "{error}");

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use libra_actors::lease;
 use libra_config::Config;
@@ -80,7 +81,15 @@ pub(super) fn service(
     options.watch = Some(Arc::new(leases.clone()));
     options.config = Arc::new(config.clone());
     options.process = process;
+    options.leader_wait =
+        election_time(config).clamp(options.leader_wait, libra_front::LEADER_WAIT);
     options
+}
+
+/// How long the cluster can be without a leader: the old leader's lease, an election timeout, and one more after a
+/// split vote.
+fn election_time(config: &Config) -> Duration {
+    config.cluster.election_max.saturating_mul(3)
 }
 
 pub(super) fn http(config: &Config) -> HttpOptions {

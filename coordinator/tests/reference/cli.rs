@@ -30,7 +30,7 @@ fn section(command: &Command, parent: &Command, level: usize) -> String {
     let name = command.get_bin_name().unwrap();
     let mut text = format!("\n{} {name}\n\n", "#".repeat(level));
     if name == "libra dev" {
-        return text + &block(&dev_help());
+        return text + &block(libra_dev::HELP);
     }
     let about = command.get_long_about().or(command.get_about()).unwrap();
     text += &format!("{}\n\n", sentence(&about.to_string()));
@@ -55,14 +55,6 @@ fn section(command: &Command, parent: &Command, level: usize) -> String {
         text += &section(subcommand, command, level + 1);
     }
     text
-}
-
-/// `libra dev` does not use clap, and has a help text of its own.
-fn dev_help() -> String {
-    let mut libra = std::process::Command::new(env!("CARGO_BIN_EXE_libra"));
-    let output = libra.args(["dev", "--help"]).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stdout).unwrap()
 }
 
 fn block(text: &str) -> String {

@@ -1,6 +1,6 @@
 //! Checks the files in `deploy` that are generated from the code.
 //!
-//! `LIBRA_TEST_RENEW=1 cargo test -p libra-coordinator --test main reference` rewrites them. In a Markdown page, only
+//! `LIBRA_TEST_RENEW=1 tests/run only ^reference::` rewrites them. In a Markdown page, only
 //! the parts between `<!-- generated: NAME -->` and `<!-- end -->` are generated.
 #![expect(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
@@ -27,7 +27,7 @@ fn check_file(file: &str, expected: &str) {
     }
     assert!(
         std::env::var_os(RENEW).is_some(),
-        "{file} differs from the code. Run: {RENEW}=1 cargo test -p libra-coordinator --test main reference"
+        "{file} differs from the code. Run: {RENEW}=1 tests/run only ^reference::"
     );
     std::fs::write(path_of(file), expected).unwrap();
 }

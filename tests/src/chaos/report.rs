@@ -243,7 +243,9 @@ pub(super) fn machine() -> String {
         field("cpuinfo", "model name"),
         field("meminfo", "MemTotal"),
         read("sys/kernel/osrelease").trim(),
-        if cfg!(debug_assertions) {
+        if std::env::current_exe()
+            .is_ok_and(|path| path.parent().is_some_and(|it| it.ends_with("debug")))
+        {
             "debug"
         } else {
             "release"

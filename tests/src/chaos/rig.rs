@@ -14,7 +14,7 @@ use super::place::ground::Ground;
 use super::place::hosts::Hosts;
 use super::referee::Referee;
 use crate::evidence::Share;
-use crate::harness::{Cluster, SharedSpark, SparkRest, built_binary};
+use crate::harness::{Cluster, SharedSpark, SparkRest, Timings, built_binary};
 use crate::stub::engine::Settings;
 use crate::stub::process::StubProcess;
 
@@ -75,6 +75,7 @@ impl Rig {
         };
         let mut ground = Ground::new(fault, options, place)?;
         let mut builder = Cluster::on(backend.address())
+            .timings(Timings::Production)
             .nodes(nodes)
             .isolated(MAX_SESSIONS)
             .set("libra.scheduler.slots", slots);
@@ -157,7 +158,7 @@ impl SparkBackend {
             Place::Namespaces => format!("{}:0", Hosts::here()),
             Place::Loopback(_) => "127.0.0.1:0".to_owned(),
         };
-        let binary = built_binary("stub-spark", "libra-tests")?;
+        let binary = built_binary("stub-spark")?;
         let settings = Settings {
             keeps_state: true,
             ..Settings::default()

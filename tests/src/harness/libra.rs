@@ -36,15 +36,15 @@ pub fn libra_binary() -> Result<PathBuf> {
     if let Some(given) = std::env::var_os("LIBRA_TEST_BIN") {
         return Ok(given.into());
     }
-    built_binary("libra", "libra-coordinator")
+    built_binary("libra")
 }
 
-/// Finds a binary of the package `package` in the target directory of this executable, be that a
+/// Finds a binary in the target directory of this executable, be that a
 /// test or a binary itself.
 ///
 /// # Errors
 /// If it does not exist. The error says how to build it.
-pub fn built_binary(name: &str, package: &str) -> Result<PathBuf> {
+pub fn built_binary(name: &str) -> Result<PathBuf> {
     let me = std::env::current_exe()?;
     let beside = me.parent().context("an executable without a directory")?;
     // Tests are in `deps`, binaries beside it.
@@ -56,10 +56,35 @@ pub fn built_binary(name: &str, package: &str) -> Result<PathBuf> {
     let binary = profile.join(name);
     ensure!(
         binary.exists(),
-        "{} is missing: cargo build -p {package} --bin {name}",
+        "{} is missing: cargo build --workspace --bins",
         binary.display()
     );
     Ok(binary)
+}
+
+/// Timings of Raft and of the leases.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Timings {
+    /// Several times Libra's defaults, so that a node on a busy machine does not count as dead.
+    #[default]
+    Patient,
+    /// Libra's defaults, for benchmarks. A test with them must run alone: see `.config/nextest.toml`.
+    Production,
+}
+
+impl Timings {
+    /// The environment variables that give a coordinator these timings.
+    #[must_use]
+    pub fn variables(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Patient => &[
+                ("LIBRA_CLUSTER_HEARTBEAT_MS", "250"),
+                ("LIBRA_CLUSTER_ELECTION_MS", "[1000, 2000]"),
+                ("LIBRA_CLUSTER_LEASE_MS", "4000"),
+            ],
+            Self::Production => &[],
+        }
+    }
 }
 
 /// Options of a coordinator.
@@ -72,6 +97,7 @@ pub struct LibraBuilder {
     name: String,
     grpc: Option<u16>,
     process_options: ProcessOptions,
+    timings: Timings,
     has_watchdog: bool,
     binary: Option<PathBuf>,
 }
@@ -102,6 +128,13 @@ impl LibraBuilder {
     #[must_use]
     pub fn name(mut self, name: &str) -> Self {
         name.clone_into(&mut self.name);
+        self
+    }
+
+    /// Sets the timings. [`Self::set`] overrides single ones.
+    #[must_use]
+    pub fn timings(mut self, timings: Timings) -> Self {
+        self.timings = timings;
         self
     }
 
@@ -494,6 +527,7 @@ impl Libra {
             command.env(name, self.builder.at(port).to_string());
         }
         command.env("LIBRA_NODE_WATCHDOG", self.builder.has_watchdog.to_string());
+        command.envs(self.builder.timings.variables().iter().copied());
         command.envs(self.builder.env.iter().map(|(k, v)| (k, v)));
         Ok(command)
     }

@@ -1,8 +1,8 @@
 //! Controls Libra from outside: real Spark Connect servers and `libra` processes, each in its own
 //! process group, and a typed client of the REST API.
 //!
-//! - [`SparkServer`] is a Spark server of one test, which may kill it. [`SharedSpark`] is the
-//!   server that `libra-chaos spark` starts for all tests.
+//! - [`SparkServer`] is a Spark server of one test, which may kill it. [`SharedSpark`] and [`BorrowedSpark`] are
+//!   for the tests that kill nothing.
 //! - [`Metastore`] is a catalog that several Spark servers share. [`Lake`] adds an object store and table formats.
 //! - [`Standalone`] is a Spark Standalone cluster, for servers that Libra launches. [`Yarn`] is a
 //!   Hadoop cluster, and [`SecureHadoop`] one with Kerberos.
@@ -33,6 +33,7 @@ mod provider;
 mod proxy;
 mod pyspark;
 mod secure_hadoop;
+mod shared_spark;
 mod spark;
 mod spark_rest;
 mod standalone;
@@ -48,14 +49,16 @@ pub use api::{
     Session, SessionList, SessionState, State, Statement, StatementList, Submit, UsageList,
     WaitReason,
 };
-pub use cluster::{Cluster, ClusterBuilder, Profile};
+pub use cluster::{Cluster, ClusterBuilder};
 pub use command::{CommandOutput, create_token, libra, libra_on_terminal};
 pub use directory::Directory;
 pub use disk::bytes_below;
 pub use jdbc::HiveDriver;
 pub use kdc::Kdc;
 pub use lake::{Catalog, Lake, ObjectStore};
-pub use libra::{ADMIN_TOKEN, Libra, LibraBuilder, ProcessOptions, built_binary, libra_binary};
+pub use libra::{
+    ADMIN_TOKEN, Libra, LibraBuilder, ProcessOptions, Timings, built_binary, libra_binary,
+};
 pub use marker::Marker;
 pub use metastore::Metastore;
 pub use past::{admin_request, restore_past};
@@ -65,7 +68,9 @@ pub use provider::IdentityProvider;
 pub use proxy::{Flow, Links};
 pub use pyspark::{pyspark, python_with_kit, run_users, tokens_of_users};
 pub use secure_hadoop::{Drivers, SecureHadoop};
-pub use spark::{SharedSpark, SparkBuilder, SparkServer, build_plugin};
+pub(crate) use shared_spark::serve_sparks;
+pub use shared_spark::{BorrowedSpark, SharedSpark};
+pub use spark::{SparkBuilder, SparkServer, build_plugin};
 pub use spark_rest::{SparkRest, Work};
 pub use standalone::{MasterApplication, MasterDriver, MasterView, Standalone};
 pub use store_proxy::{HeldRequest, StoreProxy};

@@ -1,15 +1,13 @@
-//! Real Spark Connect servers: one shared by all tests, and separate ones that a test can configure
-//! and kill.
+//! A real Spark Connect server that a test can configure and kill.
 //!
-//! **Invariant:** servers listen on 127.0.0.1 only, and the shared one is never stopped or
-//! reconfigured by a test.
+//! **Invariant:** servers listen on 127.0.0.1 only.
 
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use chrono::{Timelike as _, Utc};
 use libra_dev::programs::{CONNECT_CLASS, CONNECT_STARTED, Conf, Pyspark, server_conf};
 use tempfile::TempDir;
 
@@ -27,50 +25,6 @@ const THRIFT_READY: &str = "Starting ThriftBinaryCLIService on port";
 const UI_AT: &str = "Successfully started service 'SparkUI' on port ";
 /// 11 s on an idle machine with two cores, more than a minute on a loaded one.
 const READY_WITHIN: Duration = Duration::from_secs(180);
-
-/// The server that all tests share, named by `LIBRA_TEST_SPARK` (`sc://…`) and
-/// `LIBRA_TEST_SPARK_UI`.
-#[derive(Debug, Clone)]
-pub struct SharedSpark {
-    /// Its address, `sc://host:port`.
-    pub address: String,
-    /// Spark's own record of what it ran.
-    pub rest: SparkRest,
-}
-
-impl SharedSpark {
-    /// Reads the addresses from the environment.
-    ///
-    /// # Errors
-    /// If a variable is not set.
-    pub fn find() -> Result<Self> {
-        let address = required("LIBRA_TEST_SPARK")?;
-        let rest = SparkRest::new(&required("LIBRA_TEST_SPARK_UI")?)?;
-        Ok(Self { address, rest })
-    }
-
-    /// Starts the server, prints its variables for a shell, and keeps it until standard input closes.
-    pub(crate) async fn serve() -> Result<()> {
-        // It sleeps more than it computes, so it has more cores than the machine.
-        let spark = SparkServer::builder()
-            .cores(16)
-            .with_plugin()
-            .runs_python()
-            .conf("spark.driver.memory", "4g")
-            .conf("spark.sql.maxPlanStringLength", "20000")
-            // The plug-in must ignore this pool.
-            .conf("spark.scheduler.pool", "of-nobody");
-        let spark = spark.start().await?;
-        spark.warm_up().await?;
-        let (address, ui) = (spark.address(), spark.ui_url());
-        writeln!(
-            io::stdout(),
-            "export LIBRA_TEST_SPARK={address} LIBRA_TEST_SPARK_UI={ui}"
-        )?;
-        tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await??;
-        Ok(())
-    }
-}
 
 /// Options of a separate Spark server.
 #[derive(Debug, Default)]
@@ -148,6 +102,13 @@ impl SparkBuilder {
     pub fn runs_python(mut self) -> Self {
         self.runs_python = true;
         self
+    }
+
+    /// Sets a time zone in which it is noon. The date is in the key of each reused result, so it must not change in a test.
+    #[must_use]
+    pub fn at_noon(self) -> Self {
+        let offset = 12 - i64::from(Utc::now().hour());
+        self.conf("spark.sql.session.timeZone", &format!("{offset:+03}:00"))
     }
 
     /// Gives the server the token of its port, in the environment.
@@ -305,7 +266,7 @@ impl SparkServer {
         SparkRest::new(&self.ui_url())
     }
 
-    fn ui_url(&self) -> String {
+    pub(super) fn ui_url(&self) -> String {
         format!("http://127.0.0.1:{}", self.ui)
     }
 

@@ -263,6 +263,10 @@ impl SparkRest {
             .any(|it| it.num_complete_tasks > 0 && it.num_active_tasks > 0))
     }
 
+    pub(super) async fn is_idle(&self) -> Result<bool> {
+        Ok(self.active_stages().await?.is_empty())
+    }
+
     async fn active_stages(&self) -> Result<Vec<Stage>> {
         let app = self.application().await?;
         self.get(&format!("/{app}/stages?status=active")).await

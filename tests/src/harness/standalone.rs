@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::cluster::{ClusterBuilder, Profile};
+use super::cluster::ClusterBuilder;
 use super::lake::Lake;
 use super::libra::{LibraBuilder, ProcessOptions};
 use super::ports::free_port;
@@ -215,7 +215,6 @@ impl Standalone {
     /// Configures three coordinators to launch a server here for each session.
     #[must_use]
     pub fn configure_cluster(&self, builder: ClusterBuilder) -> ClusterBuilder {
-        let builder = builder.profile(Profile::Patient);
         let options = ProcessOptions {
             env: vec![LOOPBACK.map(str::to_owned).into()],
             ..ProcessOptions::default()

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::cluster::{ClusterBuilder, Profile};
+use super::cluster::ClusterBuilder;
 use super::libra::ProcessOptions;
 use super::ports::free_port;
 use super::process::GroupProcess;
@@ -261,7 +261,6 @@ impl Yarn {
     /// Configures three coordinators to run batches here.
     #[must_use]
     pub fn configure_cluster(&self, builder: ClusterBuilder) -> ClusterBuilder {
-        let builder = builder.profile(Profile::Patient);
         let options = ProcessOptions {
             env: self.environment(),
             ..ProcessOptions::default()

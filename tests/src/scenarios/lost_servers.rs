@@ -14,7 +14,7 @@ use super::steps::{self, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::fault_loop::Client;
-use crate::harness::{Api, Cluster, Profile, State, Statement, Submit};
+use crate::harness::{Api, Cluster, State, Statement, Submit};
 use crate::report::Report;
 use crate::stub::engine::Settings;
 use crate::stub::server::StubSpark;
@@ -127,9 +127,7 @@ impl Scenario for LostServers {
         let servers = (0..self.servers).map(|_| StubSpark::start(settings.clone()));
         let servers = try_join_all(servers).await?;
         let addresses: Vec<String> = servers.iter().map(StubSpark::connection_string).collect();
-        let cluster = Cluster::on(&addresses.join(","))
-            .isolated(self.users)
-            .profile(Profile::Patient);
+        let cluster = Cluster::on(&addresses.join(",")).isolated(self.users);
         let cluster = cluster.start().await?;
         let apis = [cluster.api(1)?, cluster.api(2)?];
         let users = (0..self.users).map(|number| User {

@@ -66,7 +66,7 @@ const SCENARIOS: &[Entry] = &[
 const HELP: &str = "\
 Exit codes: 0 = all promises were kept, 1 = a promise was broken, 2 = the run saw too little or ended early.
 
-Needs `libra` and `stub-spark` beside it: cargo build --workspace --bins --features libra-coordinator/failpoints";
+Needs `libra` and `stub-spark` beside it: cargo build --workspace --bins";
 
 /// The options of all scenarios.
 #[derive(Debug, Args)]
@@ -140,8 +140,12 @@ const fn entry<S: Scenario>(name: &'static str) -> Entry {
 enum Tool {
     /// Checks a history file of the scenario `cluster` again.
     Check { history: PathBuf },
-    /// Runs the Spark server that tests share, until standard input closes. Prints its variables when it is ready.
-    Spark,
+    /// Starts the Spark servers that tests share on demand, until standard input closes. Prints their variables.
+    Spark {
+        /// Starts the main server at once, and prints its addresses too.
+        #[arg(long)]
+        now: bool,
+    },
     /// Holds the packets of a queue. The scenario `cluster` starts it.
     #[command(hide = true)]
     Delay(Delay),
@@ -211,7 +215,7 @@ pub async fn main() -> Result<ExitCode> {
             writeln!(io::stdout(), "{row}\nverdict: {}", row.verdict)?;
             return Ok(row.verdict.exit_code().into());
         }
-        Tool::Spark => crate::harness::SharedSpark::serve().await?,
+        Tool::Spark { now } => crate::harness::serve_sparks(now).await?,
         Tool::Delay(delay) => delay.run().await?,
     }
     Ok(ExitCode::SUCCESS)

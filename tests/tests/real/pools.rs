@@ -45,7 +45,7 @@ async fn check_setters_are_refused(api: &Api) -> Result<()> {
 
 #[tokio::test]
 async fn real_each_statement_runs_in_its_own_pool_whatever_the_session_sets() -> Result<()> {
-    let SharedSpark { address, rest } = SharedSpark::find()?;
+    let SharedSpark { address, rest, .. } = SharedSpark::find()?;
     let libra = Libra::on(&address).start().await?;
     let api = &libra.api;
     check_setters_are_refused(api).await?;

@@ -1,13 +1,12 @@
 //! A short query does not wait for long ones: reserves and preemption.
 
 use anyhow::Result;
-use libra_tests::harness::SparkServer;
+use libra_tests::harness::BorrowedSpark;
 use libra_tests::scenarios::{self, preemption::run_script};
 
-/// Has its own Spark, because it takes all cores.
 async fn check_reserves(form: &str) -> Result<()> {
-    let (spark, arguments) = (SparkServer::builder(), [form.to_owned()]);
-    run_script(spark, "tests/real/reserves.py", &arguments).await?;
+    let (spark, arguments) = (BorrowedSpark::take()?, [form.to_owned()]);
+    run_script(&spark.address, "tests/real/reserves.py", &arguments).await?;
     Ok(())
 }
 

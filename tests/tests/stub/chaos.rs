@@ -75,7 +75,7 @@ fn a_fault_that_cannot_be_injected_is_named_and_fails_the_run() -> Result<()> {
     Ok(())
 }
 
-/// Needs root, and the programs of `need_chaos_tools` in `tests/install.sh`.
+/// Needs root, and the programs of `need_chaos_tools` in `tests/runner/install.sh`.
 #[test]
 fn long_a_cluster_survives_each_fault_of_the_short_run() -> Result<()> {
     run("short", "cluster --short --count 1").map(drop)
@@ -83,12 +83,9 @@ fn long_a_cluster_survives_each_fault_of_the_short_run() -> Result<()> {
 
 #[test]
 fn long_real_crashes_and_kills_lose_nothing_and_run_nothing_twice() -> Result<()> {
-    let (spark, ui) = (
-        SharedSpark::find()?.address,
-        std::env::var("LIBRA_TEST_SPARK_UI")?,
-    );
+    let SharedSpark { address, ui, .. } = SharedSpark::find()?;
     let line = format!(
-        "cluster --count 1 --faults fail-points,owner-kill,all-kill --slots 6 --spark {spark} --spark-ui {ui}"
+        "cluster --count 1 --faults fail-points,owner-kill,all-kill --slots 6 --spark {address} --spark-ui {ui}"
     );
     run("real", &line).map(drop)
 }

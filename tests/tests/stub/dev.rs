@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
-    Api, GroupProcess, Signal, State, Submit, built_binary, free_port, free_ports, until,
+    Api, GroupProcess, Signal, State, Submit, Timings, built_binary, free_port, free_ports, until,
     until_some,
 };
 use libra_tests::scene::{TIME_LIMIT, stub};
@@ -39,7 +39,7 @@ fn start_dev_with_cache(
     arguments: &[&str],
     cache: Option<&Path>,
 ) -> Result<Dev> {
-    let mut command = Command::new(built_binary("libra", "libra-coordinator")?);
+    let mut command = Command::new(built_binary("libra")?);
     command
         .current_dir(folder.path())
         .arg("dev")
@@ -54,6 +54,7 @@ fn start_dev_with_cache(
             command.env_remove(key);
         }
     }
+    command.envs(Timings::Patient.variables().iter().copied());
     command.envs(cache.map(|cache| (CACHE_VARIABLE, cache)));
     let log = folder.path().join(format!("{name}.log"));
     let process = GroupProcess::start("libra dev", command, &log)?;

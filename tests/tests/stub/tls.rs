@@ -7,7 +7,7 @@ use libra_tests::harness::{
     Api, Certificates, Cluster, ClusterBuilder, Libra, free_port, libra, until, until_some,
 };
 use libra_tests::load::RetryingClients;
-use libra_tests::scene::{TIME_LIMIT, nothing_ran_twice, patient_nodes, stub, three_nodes};
+use libra_tests::scene::{TIME_LIMIT, nothing_ran_twice, stub, three_nodes};
 use libra_tests::stub::process::StubProcess;
 use tonic::Code;
 
@@ -198,7 +198,7 @@ async fn check_calls_of_nodes(ours: &Certificates, port: u16) -> Result<()> {
 async fn certificates_authenticate_nodes_users_and_operators() -> Result<()> {
     let (stub, certificates) = (stub().await?, Certificates::new(&["alice", "root"]).await?);
     let admin = free_port()?;
-    let builder = patient_nodes(&stub)
+    let builder = three_nodes(&stub)
         .set("libra.security.authentication", "token,certificate")
         .set("libra.security.roles.admin.users", "root")
         .set(

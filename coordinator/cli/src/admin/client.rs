@@ -166,49 +166,29 @@ impl Client {
         scope: TimeoutScope,
         rpc: impl AsyncFn(&mut Stub, Request<Q>) -> Result<Response<A>, Status>,
     ) -> Result<A, AdminError> {
-        let deadline = Instant::now() + self.timeout;
-        let mut failed_nodes = Vec::new();
-        let mut last_error = None;
-        for endpoint in self.endpoints.clone() {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let mut request = Request::new(request.clone());
+        let mut attempts = Attempts::new(self, action);
+        loop {
+            let (endpoint, mut stub) = attempts.connect_next().await?;
+            let (mut request, left) = (Request::new(request.clone()), attempts.time_left());
             if scope == TimeoutScope::WholeCall {
                 request.set_timeout(left);
             }
-            match self.call_node(action, &endpoint, left, request, &rpc).await {
-                Ok(response) => {
-                    self.move_to_front(&endpoint);
-                    return Ok(response);
+            let result = timeout(left + DEADLINE_GRACE, rpc(&mut stub, request)).await;
+            match result {
+                Ok(Ok(response)) => {
+                    self.prefer(endpoint, stub);
+                    return Ok(response.into_inner());
                 }
-                Err(NodeError::Connection(reason)) => {
-                    failed_nodes.push(UnreachableNode { endpoint, reason })
-                }
-                Err(NodeError::Call(error)) if is_unavailable(&error) => last_error = Some(error),
-                Err(NodeError::Call(error)) => return Err(error),
+                Ok(Err(status)) => attempts.record_failure(endpoint, status).await?,
+                Err(_) => return Err(self.timed_out(action, &endpoint)),
             }
         }
-        let action = action.to_owned();
-        Err(last_error.unwrap_or(AdminError::Unreachable {
-            action,
-            failed_nodes,
-        }))
     }
 
     /// Connects to the first node that accepts a connection, and returns its address and a stub. For calls that cannot
     /// be retried on another node.
     pub(super) async fn connected(&self, action: &str) -> Result<(Address, Stub), AdminError> {
-        let mut failed_nodes = Vec::new();
-        for endpoint in self.endpoints.clone() {
-            match self.stub(&endpoint, self.timeout).await {
-                Ok(stub) => return Ok((endpoint, stub)),
-                Err(reason) => failed_nodes.push(UnreachableNode { endpoint, reason }),
-            }
-        }
-        let action = action.to_owned();
-        Err(AdminError::Unreachable {
-            action,
-            failed_nodes,
-        })
+        Attempts::new(self, action).connect_next().await
     }
 
     /// Converts the status of a failed call to `endpoint` to an error message for the user.
@@ -228,30 +208,6 @@ impl Client {
                 }],
             },
         }
-    }
-
-    async fn call_node<Q, A>(
-        &mut self,
-        action: &str,
-        endpoint: &Address,
-        left: Duration,
-        request: Request<Q>,
-        rpc: impl AsyncFn(&mut Stub, Request<Q>) -> Result<Response<A>, Status>,
-    ) -> Result<A, NodeError> {
-        let mut stub = self
-            .stub(endpoint, left)
-            .await
-            .map_err(NodeError::Connection)?;
-        let result = timeout(left + DEADLINE_GRACE, rpc(&mut stub, request)).await;
-        let status = match result {
-            Ok(Ok(response)) => {
-                self.connected = Some((endpoint.clone(), stub));
-                return Ok(response.into_inner());
-            }
-            Ok(Err(status)) => status,
-            Err(_) => return Err(NodeError::Call(self.timed_out(action, endpoint))),
-        };
-        Err(self.node_error(action, endpoint, status).await)
     }
 
     pub(super) async fn stub(&self, endpoint: &Address, left: Duration) -> Result<Stub, String> {
@@ -292,10 +248,70 @@ impl Client {
         }
     }
 
-    fn move_to_front(&mut self, endpoint: &Address) {
-        if let Some(at) = self.endpoints.iter().position(|known| known == endpoint) {
+    /// Lets the next call begin with this node, on the same connection.
+    fn prefer(&mut self, endpoint: Address, stub: Stub) {
+        if let Some(at) = self.endpoints.iter().position(|known| *known == endpoint) {
             self.endpoints[..=at].rotate_right(1);
         }
+        self.connected = Some((endpoint, stub));
+    }
+}
+
+/// The attempts of one call, one for each node. It has no type parameters, so it is not compiled for each call.
+struct Attempts<'a> {
+    client: &'a Client,
+    action: &'a str,
+    deadline: Instant,
+    untried: std::slice::Iter<'a, Address>,
+    failed_nodes: Vec<UnreachableNode>,
+    /// The last answer of a node that is unavailable.
+    last_error: Option<AdminError>,
+}
+
+impl<'a> Attempts<'a> {
+    fn new(client: &'a Client, action: &'a str) -> Self {
+        Self {
+            client,
+            action,
+            deadline: Instant::now() + client.timeout,
+            untried: client.endpoints.iter(),
+            failed_nodes: Vec::new(),
+            last_error: None,
+        }
+    }
+
+    fn time_left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// Connects to the next node that accepts a connection. Fails if no node is left.
+    async fn connect_next(&mut self) -> Result<(Address, Stub), AdminError> {
+        while let Some(endpoint) = self.untried.next().cloned() {
+            match self.client.stub(&endpoint, self.time_left()).await {
+                Ok(stub) => return Ok((endpoint, stub)),
+                Err(reason) => self.failed_nodes.push(UnreachableNode { endpoint, reason }),
+            }
+        }
+        Err(self.last_error.take().unwrap_or(AdminError::Unreachable {
+            action: self.action.to_owned(),
+            failed_nodes: std::mem::take(&mut self.failed_nodes),
+        }))
+    }
+
+    /// Returns the error if the call must not go to another node.
+    async fn record_failure(
+        &mut self,
+        endpoint: Address,
+        status: Status,
+    ) -> Result<(), AdminError> {
+        match self.client.node_error(self.action, &endpoint, status).await {
+            NodeError::Connection(reason) => {
+                self.failed_nodes.push(UnreachableNode { endpoint, reason })
+            }
+            NodeError::Call(error) if is_unavailable(&error) => self.last_error = Some(error),
+            NodeError::Call(error) => return Err(error),
+        }
+        Ok(())
     }
 }
 

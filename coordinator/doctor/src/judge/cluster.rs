@@ -201,7 +201,7 @@ fn versions(facts: &Facts, findings: &mut Findings) {
                 "a test build, which may skip safety checks, runs on node {}",
                 listed(for_tests)
             ),
-            "install a release build",
+            "this is expected with `cargo dev`; in production, install a release build",
         );
     }
     if versions.len() > 1 {

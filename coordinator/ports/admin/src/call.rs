@@ -89,17 +89,32 @@ impl Call {
         role: RequiredRole,
         request: &tonic::Request<T>,
     ) -> Result<Self, Status> {
+        let client = request.extensions().get::<Peer>().cloned();
+        Self::authenticate(
+            front,
+            operation,
+            kind,
+            role,
+            client.unwrap_or_default(),
+            request.metadata(),
+        )
+        .await
+    }
+
+    /// The part of [`Self::of`] that is compiled once, not for each type of request.
+    async fn authenticate(
+        front: &Front,
+        operation: &'static str,
+        kind: CallKind,
+        role: RequiredRole,
+        client: Peer,
+        metadata: &MetadataMap,
+    ) -> Result<Self, Status> {
         let (purpose, default_timeout) = match kind {
             CallKind::Reads | CallKind::Changes => (Purpose::Work, DEFAULT_TIMEOUT),
             CallKind::Diagnoses => (Purpose::Diagnosis, DEFAULT_TIMEOUT),
             CallKind::BacksUp | CallKind::Restores => (Purpose::Work, MAX_TIMEOUT),
         };
-        let client = request
-            .extensions()
-            .get::<Peer>()
-            .cloned()
-            .unwrap_or_default();
-        let metadata = request.metadata();
         let limits = CallLimits::of(metadata, default_timeout);
         // Only other nodes may forward the claims of a user's certificate.
         let certificate = if client.node().is_some() {

@@ -5,7 +5,6 @@ use std::pin::Pin;
 use futures::Stream;
 use libra_proto::admin::admin_server::Admin;
 use libra_proto::admin::*;
-use libra_proto::types::NodeId;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::AdminService;
@@ -16,16 +15,37 @@ use super::requests::{id, node, node_opt, page_size, set_paused};
 /// The response of a streaming call.
 type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// The other node that must answer a call. `None` if this node answers the call itself.
-macro_rules! destination {
-    (here, $service:ident, $call:ident, $request:ident) => {
-        None
+/// Answers a call here, or forwards it to the node that must answer it. `here` compiles no gRPC client for the call.
+macro_rules! route {
+    (here, $service:ident, $call:ident, $name:ident($request:ident), $answer:expr) => {
+        $answer
     };
-    (leader, $service:ident, $call:ident, $request:ident) => {
-        $service.other_leader(&$call)
+    (leader, $service:ident, $call:ident, $name:ident($request:ident), $answer:expr) => {
+        route!(
+            $service.other_leader(&$call),
+            $service,
+            $call,
+            $name($request),
+            $answer
+        )
     };
-    (node, $service:ident, $call:ident, $request:ident) => {
-        $service.other_node($request.node_id)
+    (node, $service:ident, $call:ident, $name:ident($request:ident), $answer:expr) => {
+        route!(
+            $service.other_node($request.node_id),
+            $service,
+            $call,
+            $name($request),
+            $answer
+        )
+    };
+    ($other_node:expr, $service:ident, $call:ident, $name:ident($request:ident), $answer:expr) => {
+        match $other_node {
+            None => $answer,
+            Some(node) => {
+                let send = |mut client: Client, request| async move { client.$name(request).await };
+                $service.forward(&$call, node, $request, send).await
+            }
+        }
     };
 }
 
@@ -57,18 +77,13 @@ macro_rules! calls {
                 let name = concat!("Admin/", stringify!($name));
                 let call = Call::of(&self.front, name, CallKind::$kind, RequiredRole::$role, &request).await?;
                 let ($caller, $message) = (call.caller(), request.into_inner());
-                let destination: Option<NodeId> = destination!($place, self, call, $message);
+                // Not each row uses the request.
+                let _ = &$message;
                 let work = async {
-                    let Some(node) = destination else {
-                        return answer!(self.$name($caller, $message) $(, {
-                            let $service = &self.services;
-                            $answer
-                        })?);
-                    };
-                    let send = |mut client: Client, request| async move {
-                        client.$name(request).await
-                    };
-                    self.forward(&call, node, $message, send).await
+                    route!($place, self, call, $name($message), answer!(self.$name($caller, $message) $(, {
+                        let $service = &self.services;
+                        $answer
+                    })?))
                 };
                 Ok(Response::new(call.run(work).await?))
             })+

@@ -18,15 +18,20 @@ mod users;
 
 pub use call::HOPS;
 pub use health::{report_not_ready, serve_health};
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use libra_front::Front;
-use libra_proto::admin::admin_server::AdminServer;
+use libra_proto::admin::admin_server::{AdminServer, SERVICE_NAME};
 use libra_service::{
     AuthService, BatchService, ClusterService, Core, PoolService, ResultService, RightsService,
     ServerService, SessionService, StatementService, UserService,
 };
 use libra_storage::peer::Peers;
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Service, http};
+use tonic::server::NamedService;
 
 /// Maximum size of a request. A message of `restore` has up to 1 MiB of the backup file.
 const MAX_REQUEST_BYTES: usize = 4 << 20;
@@ -65,7 +70,30 @@ impl AdminService {
     }
 
     /// The service in the form that tonic's server needs.
-    pub fn into_server(self) -> AdminServer<Self> {
-        AdminServer::new(self).max_decoding_message_size(MAX_REQUEST_BYTES)
+    pub fn into_server(self) -> GrpcService {
+        GrpcService(AdminServer::new(self).max_decoding_message_size(MAX_REQUEST_BYTES))
+    }
+}
+
+/// The generated server, without its type parameters. So its calls are compiled in this crate, which a release
+/// optimizes less than the coordinator.
+#[derive(Clone)]
+pub struct GrpcService(AdminServer<AdminService>);
+
+impl NamedService for GrpcService {
+    const NAME: &'static str = SERVICE_NAME;
+}
+
+impl Service<http::Request<Body>> for GrpcService {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Self::Response, Infallible>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Service::<http::Request<Body>>::poll_ready(&mut self.0, context)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        self.0.call(request)
     }
 }

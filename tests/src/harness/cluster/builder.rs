@@ -8,37 +8,14 @@ use anyhow::Result;
 
 use super::Cluster;
 use crate::harness::libra::LOGINS;
-use crate::harness::{Libra, LibraBuilder, Links, ProcessOptions, free_port};
-
-/// Timings of Raft and the lease.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Profile {
-    /// Libra's defaults, for tests that measure times.
-    #[default]
-    Production,
-    /// Several times the defaults, so that a node on a busy machine does not count as dead.
-    Patient,
-}
-
-impl Profile {
-    fn settings(self) -> &'static [(&'static str, &'static str)] {
-        match self {
-            Self::Production => &[],
-            Self::Patient => &[
-                ("libra.cluster.heartbeat-ms", "250"),
-                ("libra.cluster.election-ms", "[1000, 2000]"),
-                ("libra.cluster.lease-ms", "4000"),
-            ],
-        }
-    }
-}
+use crate::harness::{Libra, LibraBuilder, Links, ProcessOptions, Timings, free_port};
 
 /// Builds a cluster.
 #[derive(Debug)]
 pub struct ClusterBuilder {
     spark: String,
     nodes: u64,
-    profile: Profile,
+    timings: Timings,
     settings: Vec<(String, String)>,
     process_options: BTreeMap<u64, ProcessOptions>,
     proxied: bool,
@@ -50,7 +27,7 @@ impl ClusterBuilder {
         Self {
             spark: spark.to_owned(),
             nodes: 3,
-            profile: Profile::default(),
+            timings: Timings::default(),
             settings: Vec::new(),
             process_options: BTreeMap::new(),
             proxied: false,
@@ -67,8 +44,8 @@ impl ClusterBuilder {
 
     /// Sets the timings.
     #[must_use]
-    pub fn profile(mut self, profile: Profile) -> Self {
-        self.profile = profile;
+    pub fn timings(mut self, timings: Timings) -> Self {
+        self.timings = timings;
         self
     }
 
@@ -212,6 +189,7 @@ impl Cluster {
             .process_options(options)
             .name(&format!("node {id}"))
             .watchdog(true)
+            .timings(builder.timings)
             .binary(builder.binary.clone())
             .grpc(ports.listen)
             .set("libra.node.id", id)
@@ -219,9 +197,6 @@ impl Cluster {
         for (peer, ports) in &self.addresses {
             let key = format!("libra.cluster.peers.{peer}");
             libra = libra.set(&key, self.at(*peer, ports.advertise));
-        }
-        for (key, value) in builder.profile.settings() {
-            libra = libra.set(key, value);
         }
         for (key, value) in &builder.settings {
             libra = libra.set(key, value);

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-pub use builder::{ClusterBuilder, Profile};
+pub use builder::ClusterBuilder;
 
 use super::api::Api;
 use super::libra::Libra;

@@ -9,7 +9,10 @@ use anyhow::{Context, Result, ensure};
 use libra_api::SubmitBatchRequest;
 use tempfile::TempDir;
 
-const SOURCE: &str = include_str!("Once.java");
+const SOURCE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/src/scenarios/batches/Once.java"
+);
 const SCRIPT: &str = include_str!("counts.py");
 const CLASS: &str = "Once";
 
@@ -30,18 +33,14 @@ impl Program {
     pub fn compile() -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let (classes, notes) = (folder.path().join("classes"), folder.path().join("notes"));
-        let (source, jar) = (
-            folder.path().join("Once.java"),
-            folder.path().join("once.jar"),
-        );
+        let jar = folder.path().join("once.jar");
         fs::create_dir_all(&notes)?;
-        fs::write(&source, SOURCE)?;
         let script = folder.path().join("counts.py");
         fs::write(&script, SCRIPT)?;
         run(Command::new("javac")
             .args(["--release", "17", "-d"])
             .arg(&classes)
-            .arg(&source))?;
+            .arg(SOURCE))?;
         run(Command::new("jar")
             .args(["--create", "--file"])
             .arg(&jar)

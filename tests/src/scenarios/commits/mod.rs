@@ -128,9 +128,14 @@ fn with_faults(
     let mut javac = Command::new("javac");
     javac.args(["-proc:none", "-cp", &jars, "-d"]).arg(classes);
     std::fs::create_dir_all(classes)?;
+    let template = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/src/scenarios/commits/FaultyFileSystem.java"
+    );
+    let template = std::fs::read_to_string(template)?;
     for (scheme, superclass) in file_systems {
         let class = format!("Faulty_{scheme}");
-        let source = include_str!("FaultyFileSystem.java").replace("FaultyFileSystem", &class);
+        let source = template.replace("FaultyFileSystem", &class);
         let file = classes.join(format!("{class}.java"));
         std::fs::write(&file, source.replace(LOCAL.1, superclass))?;
         javac.arg(file);

@@ -20,7 +20,7 @@ use anyhow::Result;
 use super::steps::{kill_and_restart, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
-use crate::harness::{Cluster, GroupProcess, Profile, SparkServer, pyspark, until, until_some};
+use crate::harness::{Cluster, GroupProcess, SparkServer, pyspark, until, until_some};
 use crate::report::Report;
 
 /// Fewer slots than notebooks, so that some always wait.
@@ -69,9 +69,7 @@ impl Scenario for Connect {
             .await?;
         let cluster = Cluster::on(&spark.address())
             // One more is reserved for `interactive`.
-            .set("libra.scheduler.slots", SLOTS + 1)
-            // Patient timings, because Spark and the notebooks share the processors.
-            .profile(Profile::Patient);
+            .set("libra.scheduler.slots", SLOTS + 1);
         let mut cluster = cluster.start().await?;
         let ports = (1..=3).map(|id| Ok(cluster.node(id)?.connect()));
         let ports: Vec<u16> = ports.collect::<Result<_>>()?;

@@ -9,8 +9,8 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::harness::{
-    Api, Cluster, CommandOutput, Lake, Libra, Marker, ProcessOptions, Profile, SparkServer,
-    Statement, Submit, libra, until_some,
+    Api, Cluster, CommandOutput, Lake, Libra, Marker, ProcessOptions, SparkServer, Statement,
+    Submit, libra, until_some,
 };
 use crate::report::Report;
 use crate::scenarios::steps::{number, try_send};
@@ -69,7 +69,7 @@ impl Site {
             .extend(safety_off.map(|it| ("SAFETY_OFF".to_owned(), it.to_owned())));
         let cluster = (1..=3).fold(cluster, |it, id| it.process_options(id, options.clone()));
         Ok(Self {
-            cluster: cluster.nodes(3).profile(Profile::Patient).start().await?,
+            cluster: cluster.nodes(3).start().await?,
             servers: [first, second],
             lake,
         })

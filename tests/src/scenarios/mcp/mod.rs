@@ -15,7 +15,7 @@ use super::steps::{kill_and_restart, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::fault_loop;
-use crate::harness::{ADMIN_TOKEN, Cluster, Profile, SparkServer, tokens_of_users};
+use crate::harness::{ADMIN_TOKEN, Cluster, SparkServer, tokens_of_users};
 use crate::report::Report;
 use client::{Client, KINDS, TIME_LIMIT, job_in};
 
@@ -34,7 +34,6 @@ impl Scenario for Mcp {
             SparkServer::builder().with_plugin().cores(8).start()
         )?;
         let mut cluster = Cluster::on(&spark.address())
-            .profile(Profile::Patient)
             .set("libra.mcp", "write")
             .set("libra.rights", "on")
             .set("libra.results.inline-bytes", 0)

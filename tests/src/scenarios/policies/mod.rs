@@ -14,7 +14,7 @@ use super::compare::{Edit, Outcome, build_with_edits};
 use super::steps::note_end;
 use super::{Options, Scenario};
 use crate::harness::{
-    ADMIN_TOKEN, Catalog, Cluster, Libra, Profile, SparkBuilder, SparkServer, free_port, run_users,
+    ADMIN_TOKEN, Catalog, Cluster, Libra, SparkBuilder, SparkServer, free_port, run_users,
     tokens_of_users,
 };
 use crate::report::Report;
@@ -72,7 +72,6 @@ impl Scenario for Policies {
         let (one, other) = tokio::try_join!(spark()?.start(), spark()?.start())?;
         let cluster = Cluster::on(&format!("{},{}", one.address(), other.address()))
             .with_logins()
-            .profile(Profile::Patient)
             .set("libra.rights", "on")
             .set("libra.results.sole-writer", true)
             .start()

@@ -16,7 +16,7 @@ use super::steps::{kill_and_restart, pause};
 use super::{Options, Scenario};
 use crate::dice::Dice;
 use crate::fault_loop::Client;
-use crate::harness::{Cluster, ProcessOptions, Profile, until};
+use crate::harness::{Cluster, ProcessOptions, until};
 use crate::report::Report;
 use crate::scene::NOWHERE;
 
@@ -119,7 +119,6 @@ async fn start_cluster() -> Result<Cluster> {
     };
     let mut cluster = Cluster::on(NOWHERE)
         .isolated(1)
-        .profile(Profile::Patient)
         .set("libra.batches.master", "local[1]")
         .set("libra.batches.max-restart-pause-seconds", 2)
         .set("spark.launch.spark-home", variable("SPARK_HOME")?)

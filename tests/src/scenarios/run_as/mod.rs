@@ -15,8 +15,8 @@ use tokio::time::Instant;
 use super::steps::note_end;
 use super::{Options, Scenario};
 use crate::harness::{
-    ADMIN_TOKEN, Cluster, Drivers, Libra, Profile, SecureHadoop, create_token, libra, run_users,
-    sleep_for, tokens_of_users, until,
+    ADMIN_TOKEN, Cluster, Drivers, Libra, SecureHadoop, create_token, libra, run_users, sleep_for,
+    tokens_of_users, until,
 };
 use crate::report::Report;
 use crate::scene::NOWHERE;
@@ -89,7 +89,6 @@ impl<'a> Site<'a> {
         let nodes = if has_faults { 3 } else { 1 };
         let mut cluster = Cluster::on(NOWHERE)
             .nodes(nodes)
-            .profile(Profile::Patient)
             .with_logins()
             .set("libra.results.sole-writer", true);
         for id in 1..=nodes {

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use super::compare::{Edit, Outcome, build_with_edits};
 use super::{Options, Scenario};
 use crate::harness::{
-    ADMIN_TOKEN, Catalog, Cluster, GroupProcess, ProcessOptions, Profile, SparkServer,
-    libra_binary, pyspark, tokens_of_users,
+    ADMIN_TOKEN, Catalog, Cluster, GroupProcess, ProcessOptions, SparkServer, libra_binary,
+    pyspark, tokens_of_users,
 };
 use crate::report::Report;
 
@@ -204,7 +204,6 @@ impl Site {
         let mut cluster = catalog
             .metastore()
             .configure_exclusive_servers(cluster)
-            .profile(Profile::Patient)
             .set("spark.launch.config", json!(launch))
             .set("spark.server-groups.default.sharing", "per-user")
             .set("spark.server-groups.elastic.min", 0)

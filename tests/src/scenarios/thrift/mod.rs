@@ -12,7 +12,7 @@ use super::balancer::Balancer;
 use super::steps::{count_markers, kill_and_restart, pause, printed_steps};
 use super::{Options, Scenario};
 use crate::dice::Dice;
-use crate::harness::{Cluster, GroupProcess, HiveDriver, Profile, SparkServer, Submit};
+use crate::harness::{Cluster, GroupProcess, HiveDriver, SparkServer, Submit};
 use crate::report::Report;
 
 const STEP_WITHIN: Duration = Duration::from_secs(180);
@@ -43,10 +43,7 @@ impl Scenario for Thrift {
             .cores(4)
             .start()
             .await?;
-        let mut cluster = Cluster::on(&spark.address())
-            .profile(Profile::Patient)
-            .start()
-            .await?;
+        let mut cluster = Cluster::on(&spark.address()).start().await?;
         let create = Submit::sql("CREATE TABLE markers (marker STRING) USING csv");
         cluster.any()?.run("default", &create, STEP_WITHIN).await?;
         let ports = (1..=3).map(|id| Ok(cluster.node(id)?.thrift()));

@@ -96,7 +96,7 @@ async fn check_console_with_login(function: &str) -> Result<()> {
     )?;
     let given = json!({
         "nodes": [node.api.base()],
-        "outside": std::env::var("LIBRA_TEST_SPARK_UI")?,
+        "outside": spark.ui,
         "tokens": { "ann": ann, "bob": bob, "admin": ADMIN_TOKEN },
     });
     browse("console", function, given).await

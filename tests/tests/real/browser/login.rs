@@ -1,7 +1,7 @@
 //! Login and logout in the browser.
 
 use anyhow::Result;
-use libra_tests::harness::{Api, Certificates, IdentityProvider, Libra, Profile, free_port, until};
+use libra_tests::harness::{Api, Certificates, IdentityProvider, Libra, free_port, until};
 use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use serde_json::json;
 
@@ -26,7 +26,6 @@ async fn until_token_accepted(apis: &[Api]) -> Result<()> {
 async fn a_token_opens_all_nodes_until_the_logout() -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub)
-        .profile(Profile::Patient)
         .set("libra.security.authentication", "token")
         .set("libra.bootstrap-token", TOKEN)
         .start()
@@ -41,7 +40,6 @@ async fn single_sign_on_opens_all_nodes_until_the_logout() -> Result<()> {
     let stub = stub().await?;
     let provider = IdentityProvider::start(free_port()?).await?;
     let cluster = three_nodes(&stub)
-        .profile(Profile::Patient)
         .set("libra.security.authentication", "token")
         .set("libra.security.jwt.issuer", &provider.url)
         .set("libra.security.login.client-id", "libra")

@@ -3,9 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use libra_tests::harness::{
-    Api, Cluster, Libra, Metastore, ProcessOptions, Profile, SparkServer, until,
-};
+use libra_tests::harness::{Api, Cluster, Libra, Metastore, ProcessOptions, SparkServer, until};
 use libra_tests::scene::NOWHERE;
 use serde_json::json;
 
@@ -143,7 +141,7 @@ async fn long_real_a_launched_server_that_dies_in_a_commit_needs_no_operator() -
     let cluster = cluster
         .set("spark.launch.config", conf)
         .process_options(1, options);
-    let cluster = cluster.nodes(1).profile(Profile::Patient).start().await?;
+    let cluster = cluster.nodes(1).start().await?;
     let api = cluster.api(1)?;
     let process = run(api, "SELECT reflect('java.lang.ProcessHandle', 'current')")
         .await?

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{
-    Api, Cluster, Libra, Marker, Metastore, ProcessOptions, Profile, SparkBuilder, SparkServer,
-    State, Submit, run_users, until,
+    Api, Cluster, Libra, Marker, Metastore, ProcessOptions, SparkBuilder, SparkServer, State,
+    Submit, run_users, until,
 };
 use libra_tests::scene::succeeded;
 use reqwest::Method;
@@ -41,8 +41,7 @@ async fn long_real_servers_share_tables_lose_no_rows_and_outlive_their_metastore
         .configure_exclusive_servers(cluster)
         .set("spark.launch.config", launched)
         .process_options(1, options);
-    // Patient timings, because Spark and the clients share the processors.
-    let cluster = cluster.nodes(1).profile(Profile::Patient).start().await?;
+    let cluster = cluster.nodes(1).start().await?;
     let node = cluster.node(1)?;
     let groups = "as_in_plain_spark,own_committer,with_the_plug_in,mostly_waiting,-short";
     run_users(CASES, node, &[groups]).await?;

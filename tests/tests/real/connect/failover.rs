@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{
-    Cluster, ClusterBuilder, Marker, Profile, SharedSpark, Signal, SparkServer, State, sleep_for,
-    until,
+    Cluster, ClusterBuilder, Marker, SharedSpark, Signal, SparkServer, State, sleep_for, until,
 };
 use serde_json::json;
 
@@ -21,7 +20,7 @@ const SLEEP_MS: u64 = 10_000;
 
 /// Starts the cluster, and a notebook at its first node.
 async fn start_with_notebook(builder: ClusterBuilder) -> Result<(Cluster, Notebook)> {
-    let cluster = builder.profile(Profile::Patient).start().await?;
+    let cluster = builder.start().await?;
     let mut notebook = Notebook::at_any(&cluster, &[1, 2, 3])?;
     notebook.run("spark.sql('SELECT 1').collect()").await?;
     Ok((cluster, notebook))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use arrow_flight::sql::client::FlightSqlServiceClient;
-use libra_tests::harness::{Cluster, Libra, Marker, Profile, SharedSpark, State};
+use libra_tests::harness::{Cluster, Libra, Marker, SharedSpark, State};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::time::{interval, timeout};
 use tonic::transport::Endpoint;
@@ -125,7 +125,7 @@ async fn check_advertised_locations(node: &Libra) -> Result<()> {
 async fn long_real_a_flight_result_is_read_elsewhere_when_its_coordinator_is_killed() -> Result<()>
 {
     let spark = SharedSpark::find()?;
-    let builder = Cluster::on(&spark.address).profile(Profile::Patient);
+    let builder = Cluster::on(&spark.address);
     let mut cluster = builder
         .set("libra.results.replicas", 3)
         .set("libra.results.max-rows", ROWS)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use libra_tests::harness::{Api, Cluster, Marker, Profile, SparkServer, State};
+use libra_tests::harness::{Api, Cluster, Marker, SparkServer, State};
 
 use super::clients::{Notebook, file, first_id, program, spawn};
 use super::{FOR_EVER_MS, statement_with};
@@ -59,7 +59,7 @@ async fn long_real_queries_of_dead_notebooks_are_stopped_after_five_minutes() ->
     let spark = SparkServer::builder().cores(4).conf(patient, "1h");
     let spark = spark.start().await?;
     let rest = spark.rest()?;
-    let cluster = Cluster::on(&spark.address()).profile(Profile::Patient);
+    let cluster = Cluster::on(&spark.address());
     let mut cluster = cluster.start().await?;
     // The first notebook dies alone, the second together with its coordinator.
     let mut notebooks = Vec::new();

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use anyhow::Result;
 use libra_tests::harness::{
-    ADMIN_TOKEN, Cluster, GroupProcess, Libra, Marker, Profile, SharedSpark, SparkServer,
-    StatementList, create_token, libra, until,
+    ADMIN_TOKEN, Cluster, GroupProcess, Libra, Marker, SharedSpark, SparkServer, StatementList,
+    create_token, libra, until,
 };
 use libra_tests::scenarios::balancer::Balancer;
 use reqwest::Method;
@@ -31,10 +31,6 @@ async fn run_with_token(node: &Libra, token: &str, script: &str) -> Result<()> {
 async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address)
-        .profile(Profile::Patient)
-        // A request waits only 2 s for a leader, and Superset does not repeat it. So elections keep their usual speed.
-        .set("libra.cluster.heartbeat-ms", 100)
-        .set("libra.cluster.election-ms", "[300, 600]")
         .set("libra.security.authentication", "token")
         .set("libra.bootstrap-token", ADMIN_TOKEN);
     let mut cluster = cluster.start().await?;

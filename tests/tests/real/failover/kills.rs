@@ -1,7 +1,7 @@
 //! `kill -9` while Spark runs a statement.
 
 use anyhow::{Result, ensure};
-use libra_tests::harness::{Cluster, Marker, Profile, SharedSpark, Submit, until};
+use libra_tests::harness::{Cluster, Marker, SharedSpark, Submit, until};
 use libra_tests::scene::{session_owned_by, succeeded};
 use serde_json::json;
 
@@ -10,10 +10,7 @@ use crate::common::{TIME_LIMIT, finish, run_in};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_a_statement_outlives_the_owner_of_its_session() -> Result<()> {
     let spark = SharedSpark::find()?;
-    // Patient timings, because Spark takes the processors.
-    let cluster = Cluster::on(&spark.address)
-        .isolated(40)
-        .profile(Profile::Patient);
+    let cluster = Cluster::on(&spark.address).isolated(40);
     let mut cluster = cluster.start().await?;
     let owner = cluster.others(cluster.leader().await?)[0];
     let session = session_owned_by(&cluster, owner).await?;

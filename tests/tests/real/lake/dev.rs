@@ -21,7 +21,7 @@ SparkSession.builder.getOrCreate().sql('DELETE FROM t WHERE id = 0')
 ";
 
 fn libra(folder: &Path, arguments: &str) -> Result<Command> {
-    let mut command = Command::new(built_binary("libra", "libra-coordinator")?);
+    let mut command = Command::new(built_binary("libra")?);
     command.current_dir(folder).args(arguments.split(' '));
     for (key, _) in std::env::vars() {
         if key.starts_with("AWS_") || key.starts_with("LIBRA_") && key != "LIBRA_CACHE_DIR" {

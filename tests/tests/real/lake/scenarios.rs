@@ -53,8 +53,14 @@ async fn long_real_a_stream_into_delta_has_each_row_once_after_restarts() -> Res
 }
 
 #[tokio::test]
-async fn long_real_policies_hold_on_delta_and_iceberg_and_with_ranger() -> Result<()> {
-    passes("policies --lake", seed()).await
+async fn long_real_policies_hold_in_fixed_cases_on_delta_and_iceberg() -> Result<()> {
+    passes("policies --lake --only cases", seed()).await
+}
+
+#[tokio::test]
+async fn long_real_policies_hold_in_random_queries_on_delta_and_iceberg_and_with_ranger()
+-> Result<()> {
+    passes("policies --lake --only generator,ranger", seed()).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use libra_tests::harness::{Cluster, Profile, SharedSpark};
+use libra_tests::harness::{Cluster, SharedSpark};
 
 use crate::common::{output_of, python};
 
@@ -18,7 +18,6 @@ const PAUSE: &str = "8";
 async fn run(script: &str, variable: &'static str) -> Result<()> {
     let spark = SharedSpark::find()?;
     let cluster = Cluster::on(&spark.address)
-        .profile(Profile::Patient)
         .set("libra.batches.master", "local[2]")
         .set("spark.launch.spark-home", std::env::var("SPARK_HOME")?)
         .set("spark.launch.jar", std::env::var("LIBRA_TEST_PLUGIN")?)

@@ -1,7 +1,7 @@
 //! Agents use a real Spark through `/mcp`. The tests of rights try each kind of statement as a `query`.
 
 use anyhow::Result;
-use libra_tests::harness::{Libra, SparkServer};
+use libra_tests::harness::{BorrowedSpark, Libra, SparkServer};
 use libra_tests::scenarios;
 
 use crate::rights::{launching_node, run_with_logins, run_with_rights};
@@ -10,8 +10,8 @@ const SCRIPT: &str = "real/mcp/tools.py";
 
 #[tokio::test]
 async fn real_the_tools_of_two_agents_cut_page_refuse_and_write_once() -> Result<()> {
-    let spark = SparkServer::builder().with_plugin().start().await?;
-    let node = Libra::on(&spark.address()).set("libra.mcp", "write");
+    let spark = BorrowedSpark::take()?;
+    let node = Libra::on(&spark.address).set("libra.mcp", "write");
     run_with_rights(node, SCRIPT, &[]).await.map(drop)
 }
 

@@ -1,4 +1,4 @@
-"""Tries to get a stale or forbidden result."""
+"""Tries to get a stale or forbidden result. The plug-in's `ResultKeyTest` has the rules about single queries."""
 
 import tempfile
 import time
@@ -166,49 +166,8 @@ def hints_and_other_settings_count_and_are_named():
     run("RESET", "bob")
 
 
-@long_only
-def a_rounded_clock_is_reused():
-    for day in [
-        "date_trunc('day', now())",
-        "date_trunc('month', current_timestamp() + INTERVAL '-1' MONTH)",
-        "CAST(now() - INTERVAL 30 DAYS AS DATE)",
-        "to_date(now())",
-        "date(dateadd(DAY, -7, now()))",
-    ]:
-        sql = f"SELECT {day} FROM one"
-        is_new(sql, rows(run(sql, reuse=False)))
-    is_refused("SELECT date_trunc('second', now()) FROM one", "now()")
-    is_refused("SELECT date_trunc('day', now()), now() FROM one", "now()")
-    is_refused("SELECT date_trunc('day', now() + make_dt_interval(0, int(id))) FROM one", "now()")
-
-
-@long_only
-def usual_plans_are_reused():
-    for sql in [
-        "WITH a AS (TABLE one), b AS (TABLE a) SELECT a.id FROM a JOIN b USING (id) WHERE EXISTS (SELECT 1 FROM one WHERE id = a.id)",
-        "WITH RECURSIVE r(n) AS (TABLE one UNION ALL SELECT n + 1 FROM r WHERE n < 2) SELECT min(n) FROM r",
-        "SELECT rank() OVER (ORDER BY sum(id)) FROM one GROUP BY ROLLUP (id) HAVING max(id) BETWEEN 0 AND 2 LIMIT 1",
-        "SELECT /*+ BROADCAST(one) */ x FROM one LATERAL VIEW explode(transform(array(id), n -> nullif(n, 2))) AS x",
-        "SELECT * FROM one PIVOT (count(id) FOR id IN (1))",
-        "SELECT id FROM one WHERE current_date() - INTERVAL 1 DAY > '2020-01-01' AND timestamp_seconds(id) < '2020-01-01 12:00'",
-    ]:
-        is_new(sql, [[1]])
-
-
 def what_can_change_by_itself_is_refused():
-    for value, reason in [
-        ("rand()", "rand()"),
-        ("now()", "now()"),
-        ("(SELECT unix_timestamp())", "current_timestamp()"),
-        ("aes_encrypt('a', '0123456789abcdef')", "aes_encrypt()"),
-        ("reflect('java.lang.System', 'nanoTime')", "reflect()"),
-        ("'now' > TIMESTAMP'2020-01-01'", "current time"),
-        ("to_timestamp('now')", "current time"),
-        ("timestamp(nvl('now', ''))", "current time"),
-    ]:
-        is_refused(f"SELECT {value} FROM one", reason)
     is_refused("SELECT * FROM one TABLESAMPLE (50 PERCENT)", "TABLESAMPLE")
-    is_refused("SELECT count(*) FROM range(9)", "no table")
     is_refused("SELECT 1", "no table")
     assert rows(run("SELECT TIMESTAMP'now' FROM one")) != rows(run("SELECT TIMESTAMP'now' FROM one"))
     run("CACHE TABLE one")
@@ -373,8 +332,6 @@ def cases():
         views_variables_parameters_and_settings_count,
         comments_labels_and_unused_variables_do_not_count,
         hints_and_other_settings_count_and_are_named,
-        a_rounded_clock_is_reused,
-        usual_plans_are_reused,
         what_can_change_by_itself_is_refused,
         scripts_run_each_time_and_errors_stay_as_they_are,
         each_user_gets_only_their_own_rows,

@@ -1,11 +1,9 @@
 //! Queries get the results of equal ones, but never a stale one. `libra-chaos compare` checks that with random statements.
 
-use std::time::UNIX_EPOCH;
-
 use anyhow::{Result, ensure};
 use libra_tests::dice::seed;
 use libra_tests::harness::{
-    Api, Cluster, Libra, Profile, SparkBuilder, SparkServer, Submit, until,
+    Api, BorrowedSpark, Cluster, Libra, SparkBuilder, SparkServer, Submit, until,
 };
 use libra_tests::scene::{TIME_LIMIT, session_owned_by};
 
@@ -15,27 +13,20 @@ use crate::rights::run_with_rights;
 
 const QUERY: &str = "SELECT id FROM numbers ORDER BY id";
 
-/// The date is in each key. So this Spark has a time zone in which it is noon.
 async fn start_at_noon(spark: SparkBuilder) -> Result<SparkServer> {
-    let hour = i64::try_from(UNIX_EPOCH.elapsed()?.as_secs() / 3_600 % 24)?;
-    let zone = format!("{:+03}:00", 12 - hour);
-    spark
-        .conf("spark.sql.session.timeZone", &zone)
-        .with_plugin()
-        .start()
-        .await
+    spark.at_noon().with_plugin().start().await
 }
 
-async fn run_attacks(spark: SparkBuilder, inline_bytes: &str, form: &str) -> Result<()> {
-    let spark = start_at_noon(spark).await?;
-    let node = Libra::on(&spark.address()).set("libra.results.inline-bytes", inline_bytes);
+async fn run_attacks(spark: &str, inline_bytes: &str, form: &str) -> Result<()> {
+    let node = Libra::on(spark).set("libra.results.inline-bytes", inline_bytes);
     run_with_rights(node, "real/reuse/attacks.py", &[form]).await?;
     Ok(())
 }
 
 #[tokio::test]
 async fn real_a_reused_result_is_never_stale_or_forbidden() -> Result<()> {
-    run_attacks(SparkServer::builder(), "1KiB", "--short").await
+    let spark = BorrowedSpark::take()?;
+    run_attacks(&spark.address, "1KiB", "--short").await
 }
 
 #[tokio::test]
@@ -43,7 +34,8 @@ async fn long_real_reuse_is_right_with_kept_file_lists_and_without_inline_result
     let spark = SparkServer::builder()
         .conf("spark.libra.allWritersUsePlugin", "true")
         .conf("spark.sql.filesourceTableRelationCacheSize", "1000");
-    run_attacks(spark, "0", "--long").await
+    let spark = start_at_noon(spark).await?;
+    run_attacks(&spark.address(), "0", "--long").await
 }
 
 #[tokio::test]
@@ -87,9 +79,7 @@ async fn submit_waiting(api: &Api, session: &str, reason: &str) -> Result<String
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_followers_and_reused_results_outlive_their_coordinators() -> Result<()> {
     let spark = start_at_noon(SparkServer::builder()).await?;
-    let cluster = Cluster::on(&spark.address())
-        .isolated(40)
-        .profile(Profile::Patient);
+    let cluster = Cluster::on(&spark.address()).isolated(40);
     let mut cluster = cluster.start().await?;
     let (first, second) = (
         session_owned_by(&cluster, 1).await?,

@@ -5,8 +5,8 @@
 use anyhow::{Context, Result, ensure};
 use libra_tests::dice::seed;
 use libra_tests::harness::{
-    ADMIN_TOKEN, Cluster, Libra, LibraBuilder, Profile, SharedSpark, SparkServer, Yarn, libra,
-    run_users, tokens_of_users, until_some,
+    ADMIN_TOKEN, Cluster, Libra, LibraBuilder, SharedSpark, SparkServer, Yarn, libra, run_users,
+    tokens_of_users, until_some,
 };
 use libra_tests::scene::{NOWHERE, TIME_LIMIT};
 
@@ -190,7 +190,6 @@ async fn long_real_owners_change_and_each_right_has_its_reasons() -> Result<()> 
 async fn long_real_group_changes_and_disabling_a_user_reach_open_connections() -> Result<()> {
     let spark = start_spark().await?;
     let cluster = Cluster::on(&spark.address())
-        .profile(Profile::Patient)
         .with_logins()
         .set("libra.rights", "on")
         .set("libra.scheduler.slots", 14)
@@ -222,7 +221,6 @@ async fn long_real_group_changes_and_disabling_a_user_reach_open_connections() -
 async fn long_real_streams_show_their_progress_and_never_share_a_checkpoint() -> Result<()> {
     let spark = start_spark().await?;
     let cluster = Cluster::on(&spark.address())
-        .profile(Profile::Patient)
         .with_logins()
         .set("libra.rights", "on")
         .set("libra.session.timeout-minutes", "0.25")

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use chrono::{DateTime, Utc};
-use libra_tests::harness::{Api, Cluster, Profile, Submit, until};
+use libra_tests::harness::{Api, Cluster, Submit, until};
 use libra_tests::scene::{
     TIME_LIMIT, session_owned_by, sql, stub, succeeded, three_nodes, until_running,
 };
@@ -22,11 +22,7 @@ async fn voters(admin: &Admin) -> Result<Vec<u64>> {
 
 /// Returns the cluster, and an operator at each of its nodes.
 async fn start_cluster(stub: &StubProcess) -> Result<(Cluster, [Admin; 3])> {
-    let cluster = three_nodes(stub)
-        .isolated(20)
-        .profile(Profile::Patient)
-        .start()
-        .await?;
+    let cluster = three_nodes(stub).isolated(20).start().await?;
     let admins = [cluster.node(1)?, cluster.node(2)?, cluster.node(3)?].map(Admin::of);
     Ok((cluster, admins))
 }

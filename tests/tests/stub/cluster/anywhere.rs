@@ -4,14 +4,14 @@ use anyhow::Result;
 use libra_tests::harness::{State, until_some};
 
 use super::{
-    TIME_LIMIT, assert_succeeded, nothing_ran_twice, patient_nodes, session_owned_by, sql, stub,
+    TIME_LIMIT, assert_succeeded, nothing_ran_twice, session_owned_by, sql, stub, three_nodes,
     until_running,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_node_submits_shows_reads_and_cancels_a_statement() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).isolated(20).start().await?;
+    let cluster = three_nodes(&stub).isolated(20).start().await?;
     let (one, three) = (cluster.api(1)?, cluster.api(3)?);
     let session = session_owned_by(&cluster, 2).await?;
 

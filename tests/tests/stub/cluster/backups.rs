@@ -10,9 +10,7 @@ use libra_tests::harness::{Cluster, until};
 use libra_tests::load::RetryingClients;
 use tempfile::{NamedTempFile, TempPath};
 
-use super::{
-    TIME_LIMIT, assert_succeeded, nothing_ran_twice, patient_nodes, sql, stub, three_nodes,
-};
+use super::{TIME_LIMIT, assert_succeeded, nothing_ran_twice, sql, stub, three_nodes};
 use crate::support::{Admin, run_ok};
 
 const CLIENTS: usize = 4;
@@ -71,7 +69,7 @@ async fn sessions_and_pools(cluster: &Cluster, via: u64) -> Result<(Vec<String>,
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_under_load_is_restored_into_a_new_cluster() -> Result<()> {
     let stub = stub().await?;
-    let mut old = patient_nodes(&stub).isolated(CLIENTS + 4).start().await?;
+    let mut old = three_nodes(&stub).isolated(CLIENTS + 4).start().await?;
     let kept = run_ok(old.api(1)?, "kept", &sql("rows=30")).await?;
     let hanging = old.api(2)?.submit("kept", &sql("hang")).await?;
     Admin::of(old.node(3)?)

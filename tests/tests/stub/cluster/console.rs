@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::{Api, until, until_some};
 
-use super::{TIME_LIMIT, assert_succeeded, patient_nodes, sql, stub, three_nodes};
+use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
 
 /// How long a node waits for the answer of another. A page that waited for a hanging node would take that long.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -53,7 +53,7 @@ async fn the_banner_names_a_hanging_node_and_no_page_waits_for_it() -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn charts_are_the_same_on_all_nodes_and_after_a_restart() -> Result<()> {
     let stub = stub().await?;
-    let nodes = patient_nodes(&stub).set("libra.scheduler.slots", 1);
+    let nodes = three_nodes(&stub).set("libra.scheduler.slots", 1);
     let mut cluster = nodes
         .set("libra.results.retention-statements", 1)
         .start()

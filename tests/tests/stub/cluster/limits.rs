@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Cluster, Submit};
 
-use super::{assert_succeeded, patient_nodes, sql, stub, until_running};
+use super::{assert_succeeded, sql, stub, three_nodes, until_running};
 use crate::support::{Client, run_with_key};
 
 /// Default of `libra.limits.code-bytes`.
@@ -41,13 +41,13 @@ async fn check_code_limit(cluster: &Cluster, fillers: &[char]) -> Result<()> {
 async fn a_follower_accepts_a_statement_of_the_maximum_length() -> Result<()> {
     let stub = stub().await?;
     // Quotes double the length in JSON, because they are escaped.
-    check_code_limit(&patient_nodes(&stub).start().await?, &['"']).await
+    check_code_limit(&three_nodes(&stub).start().await?, &['"']).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_statements_of_the_maximum_length_reach_every_node() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = patient_nodes(&stub).start().await?;
+    let mut cluster = three_nodes(&stub).start().await?;
     check_code_limit(&cluster, &['x', '\u{e9}', '"']).await?;
 
     // A node that has missed log entries gets several of these long statements in one message.
@@ -65,7 +65,7 @@ async fn long_statements_of_the_maximum_length_reach_every_node() -> Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_delete_every_node_lets_another_session_in_at_once() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).isolated(1).start().await?;
+    let cluster = three_nodes(&stub).isolated(1).start().await?;
     let mut held = String::from("first");
     let running = cluster.api(1)?.submit(&held, &sql("hang")).await?;
     until_running(&stub, &running).await?;

@@ -20,8 +20,7 @@ mod usage;
 mod waiting;
 
 use libra_tests::scene::{
-    TIME_LIMIT, nothing_ran_twice, patient_nodes, session_owned_by, sql, stub, three_nodes,
-    until_running,
+    TIME_LIMIT, nothing_ran_twice, session_owned_by, sql, stub, three_nodes, until_running,
 };
 
 use crate::assert_succeeded;

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use libra_tests::harness::python_with_kit;
 use tokio::process::Command;
 
-use super::{patient_nodes, stub, three_nodes};
+use super::{stub, three_nodes};
 use crate::support::Admin;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/checks/admin_reflection.py");
@@ -12,7 +12,7 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/checks/admin_reflecti
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn python_drives_every_call_by_reflection() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = patient_nodes(&stub).isolated(8).start().await?;
+    let mut cluster = three_nodes(&stub).isolated(8).start().await?;
     let fourth = cluster.prepare_new_node().await?;
     cluster.spawn(fourth)?;
     let fresh = three_nodes(&stub)

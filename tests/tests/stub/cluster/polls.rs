@@ -9,7 +9,7 @@ use reqwest::Method;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{assert_succeeded, patient_nodes, sql, stub, until_running};
+use super::{assert_succeeded, sql, stub, three_nodes, until_running};
 
 /// A client that nobody wakes gets its answer after this time, in seconds.
 const WAIT: u64 = 40;
@@ -17,7 +17,7 @@ const WAIT: u64 = 40;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_poll_and_a_submit_that_waits_end_with_the_statement_on_every_node() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).start().await?;
+    let cluster = three_nodes(&stub).start().await?;
     let (apis, before_the_wait_ends) = (cluster.apis(), Duration::from_secs(WAIT / 2));
     for api in &apis {
         let running = api.submit("default", &sql("delay_ms=1500")).await?;
@@ -54,7 +54,7 @@ fn events(reply: &Reply) -> Vec<(String, String)> {
 async fn every_node_streams_the_events_of_a_statement_and_resumes_anothers_stream() -> Result<()> {
     let stub = stub().await?;
     stub.configure(json!({"progress_interval_ms": 100})).await?;
-    let cluster = patient_nodes(&stub).start().await?;
+    let cluster = three_nodes(&stub).start().await?;
     let owner = cluster.owner_of("default").await?;
     let api = cluster.api(owner)?;
     let running = api.submit("default", &sql("delay_ms=5000")).await?;

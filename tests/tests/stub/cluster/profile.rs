@@ -5,7 +5,7 @@ use libra_api::Profile;
 use libra_tests::harness::{Api, until};
 use serde_json::{Value, json};
 
-use super::{TIME_LIMIT, assert_succeeded, patient_nodes, sql, stub};
+use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes};
 
 /// A plan that reads a table in one stage.
 fn plans() -> Value {
@@ -34,7 +34,7 @@ async fn a_long_statement_is_explained_after_spark_has_restarted() -> Result<()>
     let none = json!({"next": 1, "operations": {}});
     stub.configure(json!({"operations": none, "plans": plans()}))
         .await?;
-    let cluster = patient_nodes(&stub).start().await?;
+    let cluster = three_nodes(&stub).start().await?;
     let (short, long) = (sql("rows=1"), sql("delay_ms=1500"));
     let short = cluster.any()?.run("default", &short, TIME_LIMIT).await?;
     let long = cluster.any()?.submit("default", &long).await?;

@@ -2,6 +2,7 @@
 //! The simulation checks how soon it refuses.
 
 use anyhow::{Result, ensure};
+use futures::future::try_join_all;
 use libra_tests::harness::{Api, Reply, until_some};
 use libra_tests::stub::conformance::probe::{Probe, new_id};
 use tonic::Code;
@@ -11,14 +12,13 @@ use crate::support::{run_ok, until_ready};
 
 /// Checks that the node refuses reads and writes, instead of responding with stale data.
 async fn check_all_refused(api: &Api, job: &str) -> Result<()> {
-    for path in [
+    let paths = [
         "sessions",
         "statements",
         "pools",
         &format!("statements/{job}"),
-    ] {
-        check_refused(&api.get(path).await?, path)?;
-    }
+    ];
+    try_join_all(paths.map(async |path| check_refused(&api.get(path).await?, path))).await?;
     let reply = api.try_submit("default", &sql("rows=1"), 0).await?;
     check_refused(&reply, "a submit")?;
     ensure!(
@@ -83,6 +83,18 @@ async fn without_quorum_a_node_refuses_and_with_quorum_it_serves_again() -> Resu
     run_ok(&api, "default", &sql("rows=5")).await?;
     cluster.restart(leader).await?;
     cluster.until_registries_equal().await
+}
+
+/// Without a report of the crash, this election takes at least 3 s. With default timings, a request waits for 2 s.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_waits_for_a_slow_election() -> Result<()> {
+    let stub = stub().await?;
+    let cluster = three_nodes(&stub).set("libra.cluster.election-ms", "[1000, 3000]");
+    let mut cluster = cluster.start().await?;
+    let leader = cluster.leader().await?;
+    cluster.kill9(leader)?;
+    let survivor = cluster.api(cluster.others(leader)[0])?;
+    survivor.get("pools").await?.expect(&[200]).map(drop)
 }
 
 /// A query of Spark Connect goes to Spark before its commit. The client's retry has the same id, and needs that run.

@@ -6,7 +6,7 @@ use libra_tests::harness::{Cluster, State, Submit, until};
 use libra_tests::stub::net::Mode;
 use serde_json::{Value, json};
 
-use super::{TIME_LIMIT, assert_succeeded, patient_nodes, sql, stub, until_running};
+use super::{TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
 use crate::support::Admin;
 
 /// Waits until all nodes report this reason, and this number of statements ahead.
@@ -33,7 +33,7 @@ async fn until_all_report(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_says_why_a_statement_waits() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub)
+    let cluster = three_nodes(&stub)
         .set("libra.scheduler.slots", 1)
         .start()
         .await?;
@@ -84,7 +84,7 @@ async fn who_waits_for_a_cancelled_statement_of_another_user_reads_so() -> Resul
     };
     let stub = stub().await?;
     stub.configure(json!({"ignores_interrupts": true})).await?;
-    let cluster = patient_nodes(&stub)
+    let cluster = three_nodes(&stub)
         .set("libra.scheduler.slots", 1)
         .start()
         .await?;
@@ -119,7 +119,7 @@ async fn every_node_says_whose_write_a_running_statement_waits_for() -> Result<(
         stub.configure(json!({"operations": answer})).await
     };
     report(json!({})).await?;
-    let cluster = patient_nodes(&stub).start().await?;
+    let cluster = three_nodes(&stub).start().await?;
     let writer = cluster.any()?.submit("default", &sql("hang")).await?;
     let second = cluster.any()?.submit("default", &sql("hang")).await?;
     until_running(&stub, &writer).await?;

@@ -6,8 +6,8 @@ use libra_tests::load::RetryingClients;
 use reqwest::Method;
 
 use super::{
-    Role, TIME_LIMIT, nothing_ran_twice, patient_nodes, repeats, session_and_victim, sql, stub,
-    succeeded, three_nodes, until_running,
+    Role, TIME_LIMIT, nothing_ran_twice, repeats, session_and_victim, sql, stub, succeeded,
+    three_nodes, until_running,
 };
 
 const CLIENTS: usize = 6;
@@ -36,7 +36,7 @@ async fn long_a_client_that_retries_once_sees_no_error_when_nodes_are_killed() -
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polls_and_event_streams_survive_a_failover() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = patient_nodes(&stub).isolated(30).start().await?;
+    let mut cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, victim) = session_and_victim(&cluster, Role::Owner).await?;
     let living = cluster.api(cluster.others(victim)[0])?.clone();
     let running = living.submit(&session, &sql("delay_ms=6000")).await?;

@@ -7,16 +7,16 @@ use anyhow::{Result, ensure};
 use libra_tests::harness::{Libra, Signal, until};
 
 use super::{
-    Role, TIME_LIMIT, nothing_ran_twice, patient_nodes, session_and_victim, sql, stub,
-    until_running, until_succeeded,
+    Role, TIME_LIMIT, nothing_ran_twice, session_and_victim, sql, stub, three_nodes, until_running,
+    until_succeeded,
 };
 
-/// Lease of [`patient_nodes`]. Without a report, sessions stay at a dead node for longer than this.
+/// Lease of [`three_nodes`]. Without a report, sessions stay at a dead node for longer than this.
 const LEASE: Duration = Duration::from_secs(4);
 
 async fn check_crash(role: Role) -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).isolated(30);
+    let cluster = three_nodes(&stub).isolated(30);
     let mut cluster = cluster.start().await?;
     let (session, victim) = session_and_victim(&cluster, role).await?;
     let submit = sql("rows=70 delay_ms=6000");
@@ -74,7 +74,7 @@ async fn a_crashed_leader_is_replaced_at_once() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forged_crash_reports_are_refused_and_a_double_sigterm_counts_once() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = patient_nodes(&stub).isolated(30).start().await?;
+    let mut cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, living) = session_and_victim(&cluster, Role::Both).await?;
     let before = cluster.any()?.session(&session).await?;
     cluster.forge_crash_reports().await?;
@@ -96,7 +96,7 @@ fn check_orderly_stop(node: &Libra) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_coordinator_without_its_watchdog_hands_over_and_ends() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).isolated(30);
+    let cluster = three_nodes(&stub).isolated(30);
     let mut cluster = cluster.start().await?;
     let (session, victim) = session_and_victim(&cluster, Role::Both).await?;
     let coordinator = cluster.node(victim)?.coordinator()?;

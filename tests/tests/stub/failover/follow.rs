@@ -9,8 +9,8 @@ use reqwest::header::ACCEPT;
 use tokio::time::timeout;
 
 use super::{
-    Role, TIME_LIMIT, nothing_ran_twice, patient_nodes, session_and_victim, session_owned_by, sql,
-    stub, succeeded, three_nodes, until_running,
+    Role, TIME_LIMIT, nothing_ran_twice, session_and_victim, session_owned_by, sql, stub,
+    succeeded, three_nodes, until_running,
 };
 
 const FORMS: [&str; 3] = [
@@ -49,7 +49,7 @@ impl GrowingResult {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_come_before_the_end_on_every_node() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).start().await?;
+    let cluster = three_nodes(&stub).start().await?;
     let slow = sql("rows=50 batch_rows=10 batch_delay_ms=1000");
     let submitted = cluster.api(1)?.submit("default", &slow).await?;
     let job = submitted.job_id.as_str();
@@ -118,7 +118,7 @@ async fn a_download_goes_on_when_the_owner_dies() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_download_of_a_statement_that_fails_breaks_off() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).isolated(9).start().await?;
+    let cluster = three_nodes(&stub).isolated(9).start().await?;
     let session = session_owned_by(&cluster, 1).await?;
     let check = async |id: u64, form: &str| {
         let failing = sql("rows=60 batch_rows=10 batch_delay_ms=700 error=DIVIDE_BY_ZERO");

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Cluster, State, Statement};
 
 use super::{
-    Role, TIME_LIMIT, nothing_ran_twice, patient_nodes, session_and_victim, sql, stub,
+    Role, TIME_LIMIT, nothing_ran_twice, session_and_victim, sql, stub, three_nodes,
     until_succeeded,
 };
 
@@ -53,7 +53,7 @@ async fn run(cluster: &Cluster, session: &str) -> Result<Statement> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_result_that_its_owner_cannot_store_is_stored_where_there_is_room() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).isolated(30).start().await?;
+    let cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, _) = session_and_victim(&cluster, Role::Owner).await?;
     for full in 1..=2 {
         for turn in 0..2 {
@@ -102,7 +102,7 @@ async fn check_full_replicas(cluster: &Cluster, session: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_result_is_lost_only_if_no_node_can_store_it() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).isolated(30).start().await?;
+    let cluster = three_nodes(&stub).isolated(30).start().await?;
     let (session, _) = session_and_victim(&cluster, Role::Owner).await?;
     let before = cluster.any()?.session(&session).await?;
     refuse_next_result(&cluster, &cluster.ids()).await?;

@@ -7,7 +7,7 @@ use libra_tests::harness::{Api, Cluster, State, sleep_for, until, until_some};
 use libra_tests::stub::conformance::probe::{Probe, new_id};
 use tokio::task::JoinSet;
 
-use super::{TIME_LIMIT, patient_nodes, sql, stub, three_nodes, until_running};
+use super::{TIME_LIMIT, sql, stub, three_nodes, until_running};
 use crate::support::until_ready;
 
 const CLIENTS: usize = 9;
@@ -91,7 +91,7 @@ async fn clients_that_submit_while_the_leader_dies_leave_no_slots_taken() -> Res
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_slot_of_a_lost_client_is_free_soon_and_its_rows_wait_for_it() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub).start().await?;
+    let cluster = three_nodes(&stub).start().await?;
     let client = Probe::at(&connect_url(&cluster, 1)?).await?;
     let (operation, code) = (new_id(), sql("rows=3 delay_ms=500").code);
     drop(client.execute(&operation, &code).await);

@@ -16,8 +16,8 @@ mod rolling;
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Api, Cluster, Statement, until_some};
 use libra_tests::scene::{
-    TIME_LIMIT, nothing_ran_twice, patient_nodes, repeats, session_owned_by, sql, stub, succeeded,
-    three_nodes, until_running,
+    TIME_LIMIT, nothing_ran_twice, repeats, session_owned_by, sql, stub, succeeded, three_nodes,
+    until_running,
 };
 
 /// Role of the node that the test kills.

@@ -4,8 +4,7 @@ use anyhow::{Result, ensure};
 use libra_tests::load::RetryingClients;
 
 use super::{
-    TIME_LIMIT, nothing_ran_twice, patient_nodes, sql, stub, three_nodes, until_running,
-    until_succeeded,
+    TIME_LIMIT, nothing_ran_twice, sql, stub, three_nodes, until_running, until_succeeded,
 };
 
 const CLIENTS: usize = 6;
@@ -44,7 +43,7 @@ async fn a_rolling_restart_fails_no_request_twice_and_no_statement() -> Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_are_spread_evenly_and_a_stopping_node_hands_its_own_over() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = patient_nodes(&stub).isolated(12).start().await?;
+    let mut cluster = three_nodes(&stub).isolated(12).start().await?;
     for n in 0..9 {
         let session = format!("user-{n}");
         // A node that waits for its statements would never leave.

@@ -10,7 +10,7 @@ use libra_tests::harness::{
     Api, Certificates, Cluster, ClusterBuilder, Submit, free_port, sleep_for, until, until_some,
 };
 use libra_tests::scenarios::batches;
-use libra_tests::scene::{TIME_LIMIT, patient_nodes, sql, stub, three_nodes, until_running};
+use libra_tests::scene::{TIME_LIMIT, sql, stub, three_nodes, until_running};
 use libra_tests::stub::master::StubMaster;
 use libra_tests::stub::process::StubProcess;
 use serde_json::{Value, json};
@@ -331,7 +331,7 @@ async fn long_no_run_is_lost_while_the_receiver_is_down_for_five_minutes() -> Re
 async fn long_runs_beyond_the_limit_are_dropped_and_counted() -> Result<()> {
     let (stub, receiver) = (stub_with_tables().await?, Receiver::new().await?);
     let mut with_other_key = receiver.start("another key")?;
-    let nodes = patient_nodes(&stub)
+    let nodes = three_nodes(&stub)
         .nodes(1)
         .set("libra.history.statements", 1);
     let mut cluster = receiver.start_nodes(nodes).await?;

@@ -11,7 +11,7 @@ use libra_tests::harness::{
     ADMIN_TOKEN, Directory, GroupProcess, Kdc, Libra, LibraBuilder, ProcessOptions, Signal,
     libra_binary, python_with_kit, sleep_for, until,
 };
-use libra_tests::scene::{TIME_LIMIT, patient_nodes, stub};
+use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use libra_tests::stub::process::StubProcess;
 use serde_json::{Value, json};
 
@@ -156,7 +156,7 @@ async fn a_ticket_counts_on_all_ports_and_its_cookie_on_all_nodes() -> Result<()
         .into_iter()
         .skip(1)
         .chain(kdc.settings(&kdc.keytab(&SERVICES)?));
-    let cluster = settings.fold(patient_nodes(&stub).with_logins(), |it, (key, value)| {
+    let cluster = settings.fold(three_nodes(&stub).with_logins(), |it, (key, value)| {
         it.set(key, value)
     });
     let cluster = (1..=3)

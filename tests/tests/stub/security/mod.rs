@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::{Api, Cluster, ClusterBuilder, Libra, create_token, until, until_some};
-use libra_tests::scene::{TIME_LIMIT, patient_nodes, stub};
+use libra_tests::scene::{TIME_LIMIT, stub, three_nodes};
 use libra_tests::stub::process::StubProcess;
 use serde_json::Value;
 
@@ -35,7 +35,7 @@ const TOKENS: [(&str, &str); 2] = [
 fn guarded_cluster(stub: &StubProcess) -> ClusterBuilder {
     TOKENS
         .iter()
-        .fold(patient_nodes(stub), |it, (key, value)| it.set(key, value))
+        .fold(three_nodes(stub), |it, (key, value)| it.set(key, value))
 }
 
 /// Creates a token with the bootstrap token. `user` may be followed by options.
@@ -151,7 +151,7 @@ fn first_token(cluster: &Cluster) -> Result<Option<PathBuf>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_begins_with_one_token_and_a_revoked_one_opens_no_node() -> Result<()> {
     let stub = stub().await?;
-    let cluster = patient_nodes(&stub)
+    let cluster = three_nodes(&stub)
         .set("libra.security.authentication", "token")
         .start()
         .await?;

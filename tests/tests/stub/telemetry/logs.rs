@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Cluster, Statement, until, until_some};
 use serde_json::{Map, Value, json};
 
-use super::{Roles, TIME_LIMIT, assert_succeeded, patient_nodes, sql, stub, until_running};
+use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
 use crate::support::Admin;
 
 type Line = Map<String, Value>;
@@ -45,7 +45,7 @@ async fn only_line(cluster: &Cluster, message: &str, field: &str, value: Value) 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_logs_each_state_change_once() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = patient_nodes(&stub)
+    let mut cluster = three_nodes(&stub)
         .isolated(30)
         .set("libra.log.format", "json")
         .set("libra.scheduler.slots", 1)

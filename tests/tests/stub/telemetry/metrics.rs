@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use libra_tests::harness::{Cluster, State, Submit, until};
 use serde_json::json;
 
-use super::{Roles, TIME_LIMIT, assert_succeeded, patient_nodes, sql, stub, until_running};
+use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
 use crate::support::{Client, run_ok, scrape};
 
 /// A metric: its type and its labels.
@@ -131,7 +131,7 @@ async fn run_workload(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_have_right_values_and_match_their_documentation() -> Result<()> {
     let stub = stub().await?;
-    let mut cluster = patient_nodes(&stub).isolated(8).start().await?;
+    let mut cluster = three_nodes(&stub).isolated(8).start().await?;
     run_workload(&mut cluster, &stub).await?;
     let documented = documented()?;
     // Some metrics follow the registry with a short delay.

@@ -10,7 +10,7 @@ mod traces;
 
 use anyhow::{Result, ensure};
 use libra_tests::harness::Cluster;
-use libra_tests::scene::{TIME_LIMIT, patient_nodes, session_owned_by, sql, stub, until_running};
+use libra_tests::scene::{TIME_LIMIT, session_owned_by, sql, stub, three_nodes, until_running};
 
 use crate::assert_succeeded;
 

@@ -7,7 +7,7 @@ use libra_tests::harness::{Cluster, Reply, Statement, Submit, until, until_some}
 use reqwest::Method;
 
 use super::otlp::{Collector, SeenSpan, connected};
-use super::{Roles, TIME_LIMIT, assert_succeeded, patient_nodes, sql, stub, until_running};
+use super::{Roles, TIME_LIMIT, assert_succeeded, sql, stub, three_nodes, until_running};
 
 const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CLIENT_SPAN_ID: &str = "00f067aa0ba902b7";
@@ -56,7 +56,7 @@ async fn until_connected(collector: &Collector) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_statement_over_three_nodes_is_one_connected_tree() -> Result<()> {
     let (stub, collector) = (stub().await?, Collector::start().await?);
-    let cluster = patient_nodes(&stub)
+    let cluster = three_nodes(&stub)
         .isolated(30)
         .set("libra.scheduler.slots", 1)
         .set("libra.telemetry.otlp-endpoint", collector.endpoint())
@@ -147,7 +147,7 @@ async fn one_statement_over_three_nodes_is_one_connected_tree() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_trace_goes_on_at_the_next_owner() -> Result<()> {
     let (stub, collector) = (stub().await?, Collector::start().await?);
-    let mut cluster = patient_nodes(&stub)
+    let mut cluster = three_nodes(&stub)
         .isolated(30)
         .set("libra.telemetry.otlp-endpoint", collector.endpoint())
         .start()
@@ -175,7 +175,7 @@ async fn a_trace_goes_on_at_the_next_owner() -> Result<()> {
 async fn clients_decide_on_sampling_and_a_dead_collector_blocks_nothing() -> Result<()> {
     let (stub, collector) = (stub().await?, Collector::start().await?);
     let endpoint = collector.endpoint().to_owned();
-    let mut cluster = patient_nodes(&stub)
+    let mut cluster = three_nodes(&stub)
         .isolated(30)
         .set("libra.telemetry.otlp-endpoint", &endpoint)
         .set("libra.telemetry.sampling-ratio", 0)

@@ -2,7 +2,7 @@
 //! Exit codes: 0 = all goals were met, 1 = a goal was missed, 2 = the benchmark failed.
 //!
 //! Needs `libra` and `stub-spark` beside it, of the same profile:
-//! `cargo build --release --workspace --bins`
+//! `cargo build --release --workspace --exclude libra-features --bins`
 
 use std::io::{self, Write};
 use std::process::ExitCode;

@@ -85,8 +85,7 @@ pub(crate) fn story_of(test: &str, seed: u64) -> Result<Vec<String>> {
     let said = String::from_utf8_lossy(&output.stdout);
     ensure!(
         output.status.success(),
-        "{said}{}\nreplay: {SEED}={seed} cargo nextest run -p libra-whitebox --test simulation \
-         --features libra-coordinator/failpoints --no-capture -- --exact {test}",
+        "{said}{}\nreplay: {SEED}={seed} tests/run only '^{test}$'",
         String::from_utf8_lossy(&output.stderr)
     );
     let lines = said.lines().filter_map(|line| line.strip_prefix(LINE));

@@ -12,7 +12,7 @@ use super::super::clients::select_one;
 use super::super::process;
 use super::super::report::{Goal, Report};
 use super::{Options, THREE};
-use libra_tests::harness::{Cluster, bytes_below};
+use libra_tests::harness::{Cluster, Timings, bytes_below};
 use libra_tests::scene::{stub, three_nodes};
 
 /// Number of concurrent statements.
@@ -34,6 +34,7 @@ const RESULTS: &str = "results";
 pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let stub = stub().await?;
     let cluster = three_nodes(&stub)
+        .timings(Timings::Production)
         .set("libra.scheduler.slots", AT_ONCE)
         .set("libra.results.retention-statements", HISTORY_SIZE)
         .start()

@@ -8,7 +8,7 @@ use super::super::clients::select_one;
 use super::super::report::{Goal, Report};
 use super::{ONE, Options, THREE};
 use libra_tests::figures::{median, quantile};
-use libra_tests::harness::Libra;
+use libra_tests::harness::{Libra, Timings};
 use libra_tests::scene::{stub, three_nodes};
 
 /// Maximum added latency at the median, in ms.
@@ -19,8 +19,14 @@ const AT_LEADER: &str = "3 nodes, at the leader";
 /// Measures single statements: on one node, and on three nodes in turn.
 pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()> {
     let stub = stub().await?;
-    let single = Libra::on(stub.connection_string()).start().await?;
-    let cluster = three_nodes(&stub).start().await?;
+    let single = Libra::on(stub.connection_string())
+        .timings(Timings::Production)
+        .start()
+        .await?;
+    let cluster = three_nodes(&stub)
+        .timings(Timings::Production)
+        .start()
+        .await?;
     let alone = [single.api.clone()];
     let all = cluster.apis();
     // The first turn is a warm-up.

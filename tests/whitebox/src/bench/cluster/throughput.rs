@@ -9,7 +9,7 @@ use super::super::process;
 use super::super::report::{Goal, Report};
 use super::{ONE, Options, THREE};
 use libra_tests::figures::{median, quantile};
-use libra_tests::harness::{Api, Cluster, Libra, libra_binary};
+use libra_tests::harness::{Api, Cluster, Libra, Timings, libra_binary};
 use libra_tests::scene::{stub, three_nodes};
 
 /// Minimum throughput of three nodes, in statements per second.
@@ -58,12 +58,16 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
     builds.extend(older.map(|older| (older.into(), BEFORE.map(|(_, before)| before))));
     let (mut sides, mut processes) = (Vec::new(), Vec::new());
     for (binary, [one, three]) in builds {
-        let single = Libra::on(stub.connection_string()).binary(Some(binary.clone()));
+        let single = Libra::on(stub.connection_string())
+            .timings(Timings::Production)
+            .binary(Some(binary.clone()));
         let single = single
             .set("libra.scheduler.slots", slots + 1)
             .start()
             .await?;
-        let cluster = three_nodes(&stub).set("libra.scheduler.slots", slots + 1);
+        let cluster = three_nodes(&stub)
+            .timings(Timings::Production)
+            .set("libra.scheduler.slots", slots + 1);
         let cluster = cluster.binary(binary).start().await?;
         sides.extend([Side::single(one, &single)?, Side::of(three, &cluster)?]);
         processes.push((single, cluster));

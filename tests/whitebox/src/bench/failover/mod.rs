@@ -16,7 +16,7 @@ use anyhow::{Result, bail, ensure};
 
 use super::report::{Goal, Report};
 use libra_tests::figures::quantile;
-use libra_tests::harness::Cluster;
+use libra_tests::harness::{Cluster, Timings};
 use libra_tests::scene::{nothing_ran_twice, stub, three_nodes};
 pub(super) use round::Round;
 
@@ -99,7 +99,9 @@ pub async fn run(options: &Options) -> Result<Report> {
     let stub = stub().await?;
     let mut sides = Vec::new();
     for end in &options.ends {
-        let nodes = three_nodes(&stub).isolated(12 * SESSIONS);
+        let nodes = three_nodes(&stub)
+            .timings(Timings::Production)
+            .isolated(12 * SESSIONS);
         let nodes = nodes.set("libra.scheduler.slots", 12 * SESSIONS);
         sides.push((*end, nodes.start().await?));
     }

@@ -17,7 +17,9 @@ use libra_proto::registry::TokenRecord;
 use libra_proto::registry::snapshot_record::Entity;
 use libra_service::new_token;
 use libra_tests::figures::{median, quantile};
-use libra_tests::harness::{ADMIN_TOKEN, Api, Cluster, admin_request, restore_past, until};
+use libra_tests::harness::{
+    ADMIN_TOKEN, Api, Cluster, Timings, admin_request, restore_past, until,
+};
 use libra_tests::scene::{TIME_LIMIT, nothing_ran_twice, stub};
 use libra_tests::stub::process::StubProcess;
 use reqwest::Method;
@@ -124,6 +126,7 @@ pub async fn run(options: &Options) -> Result<Report> {
 /// Starts an empty cluster with logins. Its clients are administrators.
 async fn start(stub: &StubProcess, nodes: u64) -> Result<Cluster> {
     let builder = Cluster::on(stub.connection_string())
+        .timings(Timings::Production)
         .nodes(nodes)
         .with_logins()
         .isolated(100_000)

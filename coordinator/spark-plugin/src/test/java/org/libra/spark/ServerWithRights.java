@@ -33,7 +33,16 @@ final class ServerWithRights implements AutoCloseable {
   private String mode = "ON";
 
   /** A session of one user. */
-  record Session(String user, SparkSession spark) {
+  record Session(String user, SparkSession spark, boolean isReadOnly) {
+    Session(String user, SparkSession spark) {
+      this(user, spark, false);
+    }
+
+    /** The same session, as an agent's query or a reader's token uses it. */
+    Session withReadOnlyToken() {
+      return new Session(user, spark, true);
+    }
+
     /** Runs statements, and returns the rows of the last one as text. */
     String run(String... statements) {
       return as(
@@ -57,7 +66,7 @@ final class ServerWithRights implements AutoCloseable {
 
     <T> T as(Supplier<T> action) {
       Caller caller =
-          Caller.of(user, new CallerInfo(List.of(), true, user.equals("admin"), false, false));
+          Caller.of(user, new CallerInfo(List.of(), true, user.equals("admin"), isReadOnly, false));
       List<T> result = new ArrayList<>();
       new RequestContext(caller, user, Map.of()).serve(() -> result.add(action.get()));
       return result.get(0);

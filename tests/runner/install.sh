@@ -9,7 +9,8 @@ PATH="$PATH:$VENV/bin"
 # names is a second version: it goes to a folder of the venv that is called as the file.
 venv() (
   local there="$1" stamp="$1/complete" lock more
-  local install=("$1/bin/python" -m pip install --quiet --disable-pip-version-check)
+  # Most modules are never imported. Python compiles the others on their first use.
+  local install=("$1/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile)
   shift
   mkdir -p "$CACHE"
   exec {lock}>"$there.lock"
@@ -184,7 +185,8 @@ need_lake() {
 
 need_spark_4_1() {
   local there="$CACHE/test-spark-4.1"
-  PIP_NO_CACHE_DIR=1 venv "$there" tests/tests/real/lake/requirements.txt
+  # pip unpacks the wheel at once, so compressing it is wasted.
+  DIST_EXTRA_CONFIG="$PWD/tests/runner/setuptools.cfg" PIP_NO_CACHE_DIR=1 venv "$there" tests/tests/real/lake/requirements.txt
   LIBRA_TEST_SPARK_4_1="$(echo "$there"/lib/python3*/site-packages/pyspark)"
   export LIBRA_TEST_SPARK_4_1
 }
@@ -195,8 +197,26 @@ use_spark() {
     need_spark_4_1
     SPARK_HOME="$LIBRA_TEST_SPARK_4_1"
   else
-    SPARK_HOME="${LIBRA_TEST_SPARK_HOME:-$("$TARGET/debug/libra-dev" --install-only | tail -n 1)}"
+    SPARK_HOME="${LIBRA_TEST_SPARK_HOME:-$(cargo dev --install-only | tail -n 1)}"
   fi
   [[ -x "$SPARK_HOME/bin/spark-submit" ]] || { echo "no Spark in '$SPARK_HOME'" >&2; return 1; }
   export SPARK_HOME LIBRA_TEST_PYTHONPATH="${SPARK_HOME%/pyspark}"
+}
+
+# The plug-in's jar for the Spark in SPARK_HOME. It is built again only after a change.
+need_plugin() {
+  local folder="$TARGET_DIR/spark-plugin" hash
+  hash="$({
+    echo "$SPARK_HOME"/jars/spark-core_*
+    find coordinator/spark-plugin/{build.sh,src/main} -type f -exec sha256sum {} + | sort
+  } | sha256sum)"
+  export LIBRA_TEST_PLUGIN="$folder/libra-spark-${hash:0:16}.jar"
+  [[ -f $LIBRA_TEST_PLUGIN ]] || coordinator/spark-plugin/build.sh "$LIBRA_TEST_PLUGIN"
+}
+
+# use_class_archive [make]: selects the Java with the archive of Spark's classes, if that exists or is to be made.
+use_class_archive() {
+  local home script=(python3 deploy/spark/class_archive.py "$SPARK_HOME" "$LIBRA_TEST_PLUGIN" "$CACHE")
+  [[ -n $1 ]] || script+=(--home-only)
+  if home="$("${script[@]}")" && [[ -f "$home/spark.jsa" ]]; then export JAVA_HOME="$home"; fi
 }

@@ -1,18 +1,21 @@
-//! Lists the files that `build.sh` needs, so that the crate can contain them.
+//! Lists the files that the plug-in's `build.sh` needs, so that the program can contain them.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
+const PLUGIN: &str = "../spark-plugin";
+
 fn main() -> io::Result<()> {
+    env::set_current_dir(PLUGIN)?;
     let mut files = Vec::new();
     for path in ["build.sh", "src/main"] {
-        println!("cargo::rerun-if-changed={path}");
+        println!("cargo::rerun-if-changed={PLUGIN}/{path}");
         list(Path::new(path), &mut files)?;
     }
     files.sort();
     let entries = files.iter().map(|file| {
         let file = file.display();
-        format!(r#"("{file}", include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", "{file}")))"#)
+        format!(r#"("{file}", include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", "{PLUGIN}/{file}")))"#)
     });
     let entries = entries.collect::<Vec<_>>().join(",\n");
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
