@@ -1,17 +1,32 @@
-#!/bin/sh
-# Prints the path of a jar that tests need. Maven downloads it once.
+#!/usr/bin/env bash
+# Prints a class path with jars that tests need. Maven downloads the missing ones, all in one run.
 #
-#   tests/jar.sh GROUP:ARTIFACT:VERSION[:jar:CLASSIFIER]
-set -eu
+#   tests/jar.sh GROUP:ARTIFACT:VERSION[:jar:CLASSIFIER]...
+set -euo pipefail
 
-artifact="${1:?usage: $0 GROUP:ARTIFACT:VERSION}"
+: "${1:?usage: $0 GROUP:ARTIFACT:VERSION...}"
 folder="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}/jars"
-jar="$folder/$(echo "${artifact#*:}" | tr : -).jar"
-if [ ! -f "$jar" ]; then
+class_path='' missing=''
+for artifact; do
+  IFS=: read -r group name version _ classifier <<<"$artifact"
+  file="$(tr : - <<<"${artifact#*:}").jar"
+  class_path+="${class_path:+:}$folder/$file"
+  [[ -f "$folder/$file" ]] || missing+="<artifactItem><groupId>$group</groupId><artifactId>$name</artifactId>
+    <version>$version</version><classifier>$classifier</classifier><destFileName>$file</destFileName></artifactItem>"
+done
+if [[ -n $missing ]]; then
   mkdir -p "$folder"
   new="$(mktemp -d "$folder/new.XXXXXX")"
   trap 'rm -rf "$new"' EXIT
-  mvn --batch-mode --quiet dependency:copy -Dartifact="$artifact" -DoutputDirectory="$new" >&2
-  mv "$new"/*.jar "$jar"
+  cat >"$new/pom.xml" <<END
+<project>
+  <modelVersion>4.0.0</modelVersion><groupId>org.libra</groupId><artifactId>jars</artifactId><version>0</version>
+  <build><plugins><plugin>
+    <artifactId>maven-dependency-plugin</artifactId><configuration><artifactItems>$missing</artifactItems></configuration>
+  </plugin></plugins></build>
+</project>
+END
+  mvn --batch-mode --quiet --file "$new/pom.xml" dependency:copy -DoutputDirectory="$new" >&2
+  mv "$new"/*.jar "$folder"
 fi
-echo "$jar"
+echo "$class_path"

@@ -3,7 +3,5 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
-for artifact in org.apache.ranger:{ranger-{plugins-common,audit-core,authz-api,common-utils},ugsync-util}:2.9.0 \
-  commons-collections:commons-collections:3.2.2; do
-  ./jar.sh "$artifact"
-done | paste -sd:
+./jar.sh org.apache.ranger:{ranger-{plugins-common,audit-core,authz-api,common-utils},ugsync-util}:2.9.0 \
+  commons-collections:commons-collections:3.2.2

@@ -166,12 +166,10 @@ need_large_clients() {
 
 # The servers of YARN and HDFS, as a class path. They need Hadoop's client of the same version, which Spark 4.3 has.
 need_hadoop() {
-  local artifact
   use_spark 4.3
-  export LIBRA_TEST_HADOOP="$SPARK_HOME/jars/*"
-  for artifact in org.apache.hadoop:hadoop-client-minicluster:3.5.0 org.bouncycastle:bc{prov,pkix,util}-jdk18on:1.82; do
-    LIBRA_TEST_HADOOP+=":$(tests/jar.sh "$artifact")"
-  done
+  LIBRA_TEST_HADOOP="$SPARK_HOME/jars/*:$(tests/jar.sh org.apache.hadoop:hadoop-client-minicluster:3.5.0 \
+    org.bouncycastle:bc{prov,pkix,util}-jdk18on:1.82)"
+  export LIBRA_TEST_HADOOP
 }
 
 # Object stores, Delta Lake and Iceberg, and Ranger's engine.
@@ -197,7 +195,9 @@ use_spark() {
     need_spark_4_1
     SPARK_HOME="$LIBRA_TEST_SPARK_4_1"
   else
-    SPARK_HOME="${LIBRA_TEST_SPARK_HOME:-$(cargo dev --install-only | tail -n 1)}"
+    # Not `cargo dev`, which would wait for the build beside it.
+    [[ -x "$TARGET_DIR/debug/libra-dev" ]] || cargo build --locked --quiet --package libra-dev
+    SPARK_HOME="${LIBRA_TEST_SPARK_HOME:-$("$TARGET_DIR/debug/libra-dev" --install-only | tail -n 1)}"
   fi
   [[ -x "$SPARK_HOME/bin/spark-submit" ]] || { echo "no Spark in '$SPARK_HOME'" >&2; return 1; }
   export SPARK_HOME LIBRA_TEST_PYTHONPATH="${SPARK_HOME%/pyspark}"

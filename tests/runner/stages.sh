@@ -159,8 +159,8 @@ stage_build-main() {
     use_spark 4.3
     need_clients
   ) &>/dev/null &
+  trap wait EXIT
   build --bin libra --test main --test real
-  wait
 }
 
 # Only `ci` has this stage. Without it, the cores would idle while a later stage downloads.

@@ -150,6 +150,7 @@ impl SparkBackend {
     async fn start(options: &Options, place: &Place) -> Result<Self> {
         if let (Some(address), Some(ui)) = (&options.spark, &options.spark_ui) {
             return Ok(Self::Spark(SharedSpark {
+                ui: ui.clone(),
                 address: address.clone(),
                 rest: SparkRest::new(ui)?,
             }));

@@ -8,8 +8,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
-/// Time between two checks of a condition.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause between two checks of a condition is a tenth of the wait so far, within these limits. Most checks are
+/// requests, which take processor time from the servers that the test waits for.
+const MIN_PAUSE: Duration = Duration::from_millis(20);
+const MAX_PAUSE: Duration = Duration::from_millis(250);
 
 /// Calls `check` repeatedly until it returns a value.
 ///
@@ -20,15 +22,15 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<Option<T>>>,
 {
-    let deadline = Instant::now() + limit;
+    let began = Instant::now();
     loop {
         if let Some(found) = check().await? {
             return Ok(found);
         }
-        if Instant::now() >= deadline {
+        if began.elapsed() >= limit {
             bail!("waited {limit:?} in vain: {what}");
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep((began.elapsed() / 10).clamp(MIN_PAUSE, MAX_PAUSE)).await;
     }
 }
 

@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use libra_tests::harness::BorrowedSpark;
-use libra_tests::scenarios::{self, preemption::run_script};
+use libra_tests::scenarios::{self, preemption::run_script_on};
 
 async fn check_reserves(form: &str) -> Result<()> {
     let (spark, arguments) = (BorrowedSpark::take()?, [form.to_owned()]);
-    run_script(&spark.address, "tests/real/reserves.py", &arguments).await?;
+    run_script_on(&spark.address, "tests/real/reserves.py", &arguments).await?;
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::steps::add_outcome;
 use super::{Options, Scenario};
-use crate::harness::{Libra, SparkServer, libra_binary, pyspark};
+use crate::harness::{Libra, SparkBuilder, SparkServer, libra_binary, pyspark};
 use crate::report::Report;
 
 const TIME_LIMIT: Duration = Duration::from_hours(1);
@@ -23,20 +23,23 @@ impl Scenario for Preemption {
         let count = options.count(5, 300);
         let spark = SparkServer::builder()
             .with_two_executors()
-            .with_shipped_task_settings()
-            .conf("spark.ui.liveUpdate.period", "0");
-        let spark = spark.with_plugin().runs_python().start().await?;
+            .with_shipped_task_settings();
         let arguments = [options.seed.to_string(), count.to_string()];
-        let printed = run_script(
-            &spark.address(),
-            "src/scenarios/preemption/preempt.py",
-            &arguments,
-        )
-        .await?;
+        let printed = run_script(spark, "src/scenarios/preemption/preempt.py", &arguments).await?;
         add_outcome(&printed, report)?;
         report.require("preempted tasks", count);
         Ok(())
     }
+}
+
+/// Starts Spark with the plug-in, and calls [`run_script_on`].
+///
+/// # Errors
+/// If a process does not start, or the script fails.
+pub async fn run_script(spark: SparkBuilder, script: &str, arguments: &[String]) -> Result<String> {
+    let spark = spark.conf("spark.ui.liveUpdate.period", "0");
+    let spark = spark.with_plugin().runs_python().start().await?;
+    run_script_on(&spark.address(), script, arguments).await
 }
 
 /// Starts a node in front of the Spark at the address `spark`, and runs a script that uses `libra_kit.pools`. `script` is a
@@ -44,7 +47,7 @@ impl Scenario for Preemption {
 ///
 /// # Errors
 /// If a process does not start, or the script fails.
-pub async fn run_script(spark: &str, script: &str, arguments: &[String]) -> Result<String> {
+pub async fn run_script_on(spark: &str, script: &str, arguments: &[String]) -> Result<String> {
     let libra = Libra::on(spark).start().await?;
     let folder = tempfile::tempdir()?;
     let mut python = Command::from(pyspark()?);
