@@ -33,7 +33,7 @@ LAKE_WAREHOUSE=s3a://lake/tables podman-compose --podman-path "$work/podman" \
 [[ "$(grep -c 'warehouse.dir=s3a://lake/tables' "$work/compose.yaml")" == 2 ]] || fail "Spark or its metastore lacks the warehouse"
 
 step "shell scripts"
-shellcheck -x --source-path="$DEPLOY/.." "$DEPLOY/release" "$HERE"/*.sh "$DEPLOY"/../{coordinator/spark-plugin/*,tests/jar}.sh
+shellcheck -x --source-path="$DEPLOY/.." "$DEPLOY/release" "$HERE"/*.sh "$DEPLOY"/../{coordinator/spark-plugin/*,tests/jar,tests/runner/*}.sh "$DEPLOY/../tests/run"
 
 step "class archive"
 command -v javac >/dev/null || fail "this check needs javac"

@@ -118,8 +118,8 @@ run_on_spark() {
   fi
   use_spark "$1"
   need_plugin
-  # The class archive pays only with many starts. `cargo dev` may have made it already.
-  if [[ $1 == 4.3 ]]; then use_class_archive "$([[ ${STAGE%:*} == real && -z $ONLY ]] && echo make)"; fi
+  # Making the class archive takes 160 s of processor time. Only the long tests have enough starts to win that back.
+  if [[ $1 == 4.3 ]]; then use_class_archive "$([[ ${STAGE%:*} == real && $TIER == long && -z $ONLY ]] && echo make)"; fi
   variables="$(tests/java.sh "$(mktemp -d "$WORK/java.XXXXXX")")"
   eval "$variables"
   build --quiet --bin libra --bin libra-chaos

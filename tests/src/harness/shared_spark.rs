@@ -207,7 +207,11 @@ async fn clean(spark: &SparkServer) -> Result<()> {
     ] {
         let listed = run(list).await?;
         for row in listed.rows() {
-            if let Some(name) = row[column].as_str().filter(|name| *name != "default") {
+            let name = row[column].as_str().unwrap_or_default();
+            // The plug-in's own functions have no schema.
+            let is_built_in =
+                name == "default" || list.ends_with("FUNCTIONS") && !name.contains('.');
+            if !is_built_in {
                 run(&drop.replace('?', name)).await?;
             }
         }

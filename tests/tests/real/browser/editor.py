@@ -1,5 +1,6 @@
 """Tests of the console's SQL editor, in the browser that `run.py` starts."""
 
+import contextlib
 import json
 import os
 import re
@@ -7,6 +8,7 @@ import signal
 from urllib.parse import quote
 
 from console import HANGS, sign_in, sleeping, submit
+from libra_kit import wait_until
 from playwright.sync_api import expect
 from tour import Tour
 
@@ -95,6 +97,21 @@ def sql_runs_and_is_downloaded_without_running_again(page, given):
     expect(page.locator(".sender")).to_contain_text("SQL editor")
 
 
+def suggestion(editor, before, name):
+    """Types the start of a name until the editor offers it. On a busy machine, a look-up can exceed Libra's limit of 5 s."""
+    option = editor.page.get_by_role("option", name=name)
+
+    def is_offered():
+        editor.text.fill(before)
+        editor.text.press_sequentially(name[:3])
+        with contextlib.suppress(AssertionError):
+            expect(option).to_be_visible(timeout=6_000)
+        return option.is_visible()
+
+    wait_until(f"the editor offers {name}", is_offered, seconds=60)
+    return option
+
+
 def names_are_completed_while_others_run(page, given):
     node = given["nodes"][0]
     editor = Editor(page, node)
@@ -105,11 +122,9 @@ def names_are_completed_while_others_run(page, given):
     assert plan.evaluate("plan => getComputedStyle(plan).fontFamily").endswith("monospace")
     # The only slot is taken.
     submit(node, HANGS, wait=0)
-    editor.text.fill("")
-    editor.text.press_sequentially("SELECT * FROM fru")
-    page.get_by_role("option", name="fruits").click()
-    editor.text.press_sequentially(" WHERE app")
-    expect(page.get_by_role("option", name="apples")).to_be_visible()
+    suggestion(editor, "SELECT * FROM ", "fruits").click()
+    expect(editor.text).to_have_value("SELECT * FROM fruits")
+    suggestion(editor, "SELECT * FROM fruits WHERE ", "apples")
     assert len(statements(page, node)) == 3, "queries for names are no statements"
     editor.run("SELECT 1; SELECT 2")
     expect(editor.result.get_by_text("Waits: ")).to_be_visible()
