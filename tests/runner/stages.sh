@@ -103,7 +103,7 @@ run_tests() {
 
 # run_on_spark VERSION: runs the selected tests. The servers that they share start on demand, and end with the stage.
 run_on_spark() {
-  local variables
+  local variables options=()
   need_clients
   if is_due ' (browser|kerberos)::'; then need_browser; fi
   if is_due ' thrift::'; then need_ldap; fi
@@ -124,8 +124,8 @@ run_on_spark() {
   eval "$variables"
   build --quiet --bin libra --bin libra-chaos
   # Tests outside the harness cannot start the server.
-  # shellcheck disable=SC2046  # one option or none
-  coproc SERVERS { TMPDIR="$WORK" exec "$TARGET_DIR/debug/libra-chaos" spark $(is_due '::main ' && echo --now); }
+  if [[ -z ${LIBRA_TEST_SPARK:-} ]] && is_due '::main '; then options=(--now); fi
+  coproc SERVERS { TMPDIR="$WORK" exec "$TARGET_DIR/debug/libra-chaos" spark "${options[@]}"; }
   read -r variables <&"${SERVERS[0]}"
   eval "$variables"
   run_tests 6

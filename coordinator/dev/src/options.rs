@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, bail, ensure};
 use lexopt::{Arg, Parser, ValueExt as _};
 
-/// What `--help` prints.
 /// The text of `libra dev --help`.
 pub const HELP: &str = "\
 Runs real Spark and Libra on this machine. Ctrl-C ends everything.

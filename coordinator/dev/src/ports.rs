@@ -15,7 +15,7 @@ use crate::say;
 
 /// Below the ephemeral ports. An outgoing connection could take one of those before a server listens on it.
 const SPARE_PORTS: Range<u16> = 16_000..20_000;
-/// How often servers are started while other programs take their ports.
+/// Maximum number of starts after port conflicts, including the first start.
 const START_ATTEMPTS: usize = 3;
 
 /// Another program has taken a server's port between its selection and the server's start.
@@ -37,7 +37,7 @@ impl fmt::Display for PortTaken {
 
 /// The ports that are selected so far.
 ///
-/// A JVM listens many seconds after its start. So each port is reserved against other runs of `libra dev`, by an
+/// A JVM needs many seconds to bind its port. So each port is reserved against other runs of `libra dev`, by an
 /// abstract Unix socket with its number. Linux releases that socket when this process ends.
 #[derive(Debug, Default)]
 pub(crate) struct Ports {
@@ -102,7 +102,7 @@ pub(crate) fn is_free(port: u16) -> bool {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
-/// Whether the process `pid`, or one below it, listens on this TCP port. A connection would not tell who has accepted it.
+/// Whether the process `pid`, or a descendant, listens on this TCP port. A test connection could reach another program.
 pub(crate) fn is_listening(pid: u32, port: u16) -> bool {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"]
         .map(|table| fs::read_to_string(table).unwrap_or_default());

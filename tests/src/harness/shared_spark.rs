@@ -24,7 +24,7 @@ const CONCURRENT: &str = "concurrent";
 const BORROWED: &str = "borrowed";
 const STATEMENT_TIME_LIMIT: Duration = Duration::from_secs(180);
 
-/// The server that many tests use at the same time. Its pools and privileges are those of any of them.
+/// The server that many tests use at the same time. Each test overwrites its pools and privileges.
 #[derive(Debug, Clone)]
 pub struct SharedSpark {
     /// Its address, `sc://host:port`.
@@ -61,7 +61,7 @@ pub struct BorrowedSpark {
 
 impl BorrowedSpark {
     /// Blocks until the server is free. The test must be in the group `borrowed-spark` of `.config/nextest.toml`, or
-    /// this wait counts for its time limit.
+    /// the test can time out while it waits.
     ///
     /// # Errors
     /// Outside `tests/run`, or if the server does not start.

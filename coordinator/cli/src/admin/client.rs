@@ -298,7 +298,7 @@ impl<'a> Attempts<'a> {
         }))
     }
 
-    /// Returns the error if the call must not go to another node.
+    /// Records an error that allows a retry on the next node. Returns any other error.
     async fn record_failure(
         &mut self,
         endpoint: Address,

@@ -101,7 +101,7 @@ impl Call {
         .await
     }
 
-    /// The part of [`Self::of`] that is compiled once, not for each type of request.
+    /// Does the work of [`Self::of`]. This function is not generic, so it is compiled only once.
     async fn authenticate(
         front: &Front,
         operation: &'static str,

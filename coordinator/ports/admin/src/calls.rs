@@ -77,7 +77,7 @@ macro_rules! calls {
                 let name = concat!("Admin/", stringify!($name));
                 let call = Call::of(&self.front, name, CallKind::$kind, RequiredRole::$role, &request).await?;
                 let ($caller, $message) = (call.caller(), request.into_inner());
-                // Not each row uses the request.
+                // Some rows do not use the request.
                 let _ = &$message;
                 let work = async {
                     route!($place, self, call, $name($message), answer!(self.$name($caller, $message) $(, {

@@ -75,8 +75,8 @@ impl AdminService {
     }
 }
 
-/// The generated server, without its type parameters. So its calls are compiled in this crate, which a release
-/// optimizes less than the coordinator.
+/// Wraps the generated server in a type without parameters. So its calls are compiled in this crate, in parallel with
+/// the other ports, and not in the coordinator.
 #[derive(Clone)]
 pub struct GrpcService(AdminServer<AdminService>);
 
