@@ -1,7 +1,7 @@
 # All settings of Libra with their defaults. Keys can be nested or dotted, and can use kebab, camel or
 # snake case. Environment variables override this file (LIBRA_SESSION_MAX_SESSIONS, LIBRA_SPARK_REMOTE,
 # …: lists and maps as JSON or separated by commas), and `--set key=value` overrides both. Relative
-# paths start at the folder of this file. The name of a duration ends with its unit; sizes are in
+# paths start at the directory of this file. The name of a duration ends with its unit; sizes are in
 # bytes, or in KiB, MiB, GiB, TiB. Libra does not start with unknown keys or wrong values.
 #
 # A value can name environment variables, as in Spring: ${NAME}, or ${NAME:default}.
@@ -15,7 +15,7 @@ libra:
   node:
     # This node's id: a number from 1, unique in the cluster.
     id: 1
-    # Folder for the Raft log, the registry and the results.
+    # Directory for the Raft log, the registry and the results.
     data-dir: ./data
     # Runs a watchdog process, which reports a crash of this node to the others at once and restarts the node.
     watchdog: true
@@ -40,7 +40,7 @@ libra:
     # Address for clients of HiveServer2: beeline, Hive JDBC, PyHive; port 0 selects a free port.
     thrift: 127.0.0.1:10000
   cluster:
-    # Name of the cluster; a node refuses a data folder of another cluster.
+    # Name of the cluster; a node refuses a data directory of another cluster.
     name: libra
     # gRPC addresses of all nodes, this one included: {1: "host:9090", 2: …}; empty = a cluster of one.
     peers: {}
@@ -281,7 +281,7 @@ spark:
   catalog:
     # Hive metastore of all servers and batches that Libra starts, such as thrift://host:9083.
     # metastore:
-    # Warehouse folder or URL, such as s3://bucket/tables; unset = the default of each Spark server.
+    # Warehouse directory or URL, such as s3://bucket/tables; unset = the default of each Spark server.
     # warehouse:
   launch:
     # Spark master on which Libra launches servers and batches: `local[*]`, spark://…, yarn, k8s://….

@@ -5,18 +5,18 @@
 set -euo pipefail
 
 : "${1:?usage: $0 GROUP:ARTIFACT:VERSION...}"
-folder="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}/jars"
+directory="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}/jars"
 class_path='' missing=''
 for artifact; do
   IFS=: read -r group name version _ classifier <<<"$artifact"
   file="$(tr : - <<<"${artifact#*:}").jar"
-  class_path+="${class_path:+:}$folder/$file"
-  [[ -f "$folder/$file" ]] || missing+="<artifactItem><groupId>$group</groupId><artifactId>$name</artifactId>
+  class_path+="${class_path:+:}$directory/$file"
+  [[ -f "$directory/$file" ]] || missing+="<artifactItem><groupId>$group</groupId><artifactId>$name</artifactId>
     <version>$version</version><classifier>$classifier</classifier><destFileName>$file</destFileName></artifactItem>"
 done
 if [[ -n $missing ]]; then
-  mkdir -p "$folder"
-  new="$(mktemp -d "$folder/new.XXXXXX")"
+  mkdir -p "$directory"
+  new="$(mktemp -d "$directory/new.XXXXXX")"
   trap 'rm -rf "$new"' EXIT
   cat >"$new/pom.xml" <<END
 <project>
@@ -27,6 +27,6 @@ if [[ -n $missing ]]; then
 </project>
 END
   mvn --batch-mode --quiet --file "$new/pom.xml" dependency:copy -DoutputDirectory="$new" >&2
-  mv "$new"/*.jar "$folder"
+  mv "$new"/*.jar "$directory"
 fi
 echo "$class_path"

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Makes a JAVA_HOME whose JVMs start with little processor time, and prints the variables that select it:
 #
-#   eval "$(tests/java.sh FOLDER)"
+#   eval "$(tests/java.sh DIRECTORY)"
 #
 # It wraps the Java that is selected now, which may be one with a class archive (deploy/docs/start-time.md).
 # JAVA_TOOL_OPTIONS would not do: launched drivers do not inherit it, and each JVM prints it.
 set -euo pipefail
 
-home="$(realpath -m "${1:?usage: $0 FOLDER}")"
+home="$(realpath -m "${1:?usage: $0 DIRECTORY}")"
 real="${JAVA_HOME:-$(dirname "$(dirname "$(realpath "$(command -v java)")")")}"
 [[ -x "$real/bin/javac" ]] || { echo "no JDK in '$real'; set JAVA_HOME" >&2; exit 1; }
 # The optimizing compiler costs more than it saves in a few minutes. Without it, the default code cache is too small for
@@ -17,7 +17,7 @@ options=(
   -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote
 )
 
-# Fails if the folder is a JAVA_HOME already.
+# Fails if the directory is a JAVA_HOME already.
 mkdir -p "$home"
 mkdir "$home/bin"
 cat >"$home/bin/java" <<END

@@ -1,7 +1,7 @@
 //! All of the binary `libra` except `main`: starts, runs and stops a coordinator.
 //!
 //! The parts that answer requests are crates of their own, below this one: `libra-config`, `libra-storage`,
-//! `libra-service`, `libra-drivers`, `libra-front`, and a crate for each port: `libra-rest`, `libra-connect`,
+//! `libra-service`, `libra-controllers`, `libra-middleware`, and a crate for each port: `libra-rest`, `libra-connect`,
 //! `libra-flight`, `libra-admin`. The client commands are in `libra-cli`. This crate has:
 //!
 //! - [`cli`]: the command line. `watchdog`: the parent process of a coordinator, which reports crashes and restarts the

@@ -1,4 +1,4 @@
-"""Checks spark/class_archive.py with a real Java, and a Spark that has one class: `archive.py NEW_FOLDER`."""
+"""Checks spark/class_archive.py with a real Java, and a Spark that has one class: `archive.py NEW_DIRECTORY`."""
 
 import os
 import subprocess

@@ -96,7 +96,7 @@ def split(objects):
 
 
 def check_metastore(coordinators, metastore, config):
-    """Spark finds the metastore that the chart starts, and both have the same folder for tables."""
+    """Spark finds the metastore that the chart starts, and both have the same directory for tables."""
     if not metastore:
         return
     [pods], [service] = of_kind(metastore, "StatefulSet"), of_kind(metastore, "Service")
@@ -113,7 +113,7 @@ def check_metastore(coordinators, metastore, config):
     name = f"{service['metadata']['name']}.{NAMESPACE}.svc.cluster.local"
     expect(spark["catalog"]["metastore"] == f"thrift://{name}:9083", f"Spark uses {spark['catalog']}")
     warehouse = spark["catalog"]["warehouse"]
-    expect(f"hive.metastore.warehouse.dir={warehouse}" in container["args"], "one folder for tables")
+    expect(f"hive.metastore.warehouse.dir={warehouse}" in container["args"], "one directory for tables")
     if "://" not in warehouse:
         mounts = [mount["mountPath"] for mount in container["volumeMounts"]]
         mounts += [value for key, value in spark["launch"]["config"].items() if key.endswith(".mount.path")]
@@ -184,7 +184,7 @@ def monitors(selector, service):
     return selects(selector["matchLabels"], labels) and not any(key in labels for key in absent)
 
 
-def check_configuration(pods, config, folder, libra):
+def check_configuration(pods, config, directory, libra):
     """Every pod is at the address that its peers have of it, and reads its configuration."""
     name, spec = pods["metadata"]["name"], pods["spec"]
     text = config["data"]["application.yml"]
@@ -197,11 +197,11 @@ def check_configuration(pods, config, folder, libra):
         expect(peers == {str(id): f"{name}-{id}.{domain}:9090" for id in ids}, f"peers are {peers}")
     if libra is None:
         return
-    folder.mkdir()
+    directory.mkdir()
     for file, content in config["data"].items():
         # Mounted there in the pod, here beside each other.
-        (folder / file).write_text(content.replace("/etc/libra/", ""))
-    certificates = folder / "certificates"
+        (directory / file).write_text(content.replace("/etc/libra/", ""))
+    certificates = directory / "certificates"
     nodes = [word for id in ids for word in ("--node", f"{id}={name}-{id}.{spec['serviceName']}")]
     cluster = yaml.safe_load(text)["libra"]["cluster"]["name"]
     must(libra, "admin", "certificates", "create", "--dir", certificates, "--cluster", cluster, *nodes)
@@ -218,7 +218,7 @@ def check_configuration(pods, config, folder, libra):
                 value = variable["value"].replace("$(LIBRA_NODE_ID)", str(id))
                 value = value.replace("/etc/libra-tls", str(certificates))
             env[variable["name"]] = value
-        check = [libra, "serve", "--check", "--config", folder / "application.yml"]
+        check = [libra, "serve", "--check", "--config", directory / "application.yml"]
         said = must(*check, env=env)
         expect(said.count("\n") == 1, f"warnings: {said}")
         # Libra prints the ports of its own table: a port that the chart forgets has another address there.

@@ -31,7 +31,7 @@ def tracked_files():
 
 
 def below(files, source):
-    """The files that a path or a pattern names, also as a folder."""
+    """The files that a path or a pattern names, also as a directory."""
     source = os.path.normpath(source)
     return {name for name in files if fnmatch(name, source) or fnmatch(name, f"{source}/*")}
 

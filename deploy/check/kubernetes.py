@@ -1,6 +1,6 @@
 """Runs batches and a server group on the Kubernetes that kubectl names, while coordinators and pods are killed.
 
-`kubernetes.py LIBRA FOLDER [CASE]...`: LIBRA is the binary, and FOLDER a new folder of the only node, for the volumes.
+`kubernetes.py LIBRA DIRECTORY [CASE]...`: LIBRA is the binary, and DIRECTORY a new directory of the only node, for the volumes.
 """
 
 import base64
@@ -15,7 +15,7 @@ import uuid
 
 from client import call, expect, get, until
 
-LIBRA, FOLDER = sys.argv[1], pathlib.Path(sys.argv[2])
+LIBRA, DIRECTORY = sys.argv[1], pathlib.Path(sys.argv[2])
 CHART = pathlib.Path(__file__).parents[1] / "helm/libra"
 SERVER_GROUPS = pathlib.Path(__file__).resolve().parents[2] / "tests/src/scenarios/server_groups/main.py"
 # Seconds. On 2 cores a program needs more than a minute for its first executor.
@@ -85,7 +85,7 @@ print('last line')
 
 
 def run(*command, text=None):
-    done = subprocess.run(command, input=text, capture_output=True, text=True, check=False, cwd=FOLDER)
+    done = subprocess.run(command, input=text, capture_output=True, text=True, check=False, cwd=DIRECTORY)
     expect(done.returncode == 0, f"{' '.join(command)}: {done.stdout}{done.stderr}")
     return done.stdout.strip()
 
@@ -100,22 +100,22 @@ def pods(selector):
 
 
 def create_volume(claim, mode):
-    folder = FOLDER / claim
-    folder.mkdir(parents=True)
-    folder.chmod(0o777)
-    spec = {"accessModes": [mode], "capacity": {"storage": "10Gi"}, "hostPath": {"path": str(folder)}}
+    directory = DIRECTORY / claim
+    directory.mkdir(parents=True)
+    directory.chmod(0o777)
+    spec = {"accessModes": [mode], "capacity": {"storage": "10Gi"}, "hostPath": {"path": str(directory)}}
     create("PersistentVolume", claim, {**spec, "claimRef": {"namespace": "libra", "name": claim}})
-    return folder
+    return directory
 
 
 def install():
-    FOLDER.mkdir()
+    DIRECTORY.mkdir()
     run("kubectl", "create", "namespace", "libra")
     run("kubectl", "config", "set-context", "--current", "--namespace", "libra")
     for node in (1, 2, 3):
-        folder = create_volume(f"data-libra-{node}", "ReadWriteOnce")
+        directory = create_volume(f"data-libra-{node}", "ReadWriteOnce")
         for role in ("driver", "executor"):
-            (folder / f"{role}.yaml").write_text(TEMPLATE.replace("ROLE", role))
+            (directory / f"{role}.yaml").write_text(TEMPLATE.replace("ROLE", role))
     create_volume("data-libra-metastore-0", "ReadWriteOnce")
     create_volume("tables", "ReadWriteMany")
     create("PersistentVolumeClaim", "tables", {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}})
@@ -166,7 +166,7 @@ def start_waiter(user):
     name = uuid.uuid4().hex
     batch = submit(user, "waiter.py", "--", name)
     until(LIMIT, "its first line", lambda: "first line" in log_of(batch))
-    return batch, FOLDER / "tables" / name
+    return batch, DIRECTORY / "tables" / name
 
 
 def expect_one_start(path):
@@ -213,7 +213,7 @@ def two_users_write_a_table_that_a_session_has_read():
 
 
 def a_failing_program_tells_why():
-    done = subprocess.run([LIBRA, "submit", "failing.py"], capture_output=True, text=True, check=False, cwd=FOLDER)
+    done = subprocess.run([LIBRA, "submit", "failing.py"], capture_output=True, text=True, check=False, cwd=DIRECTORY)
     expect(done.returncode == 1 and "ValueError: no such day" in done.stderr and "libra batches log" in done.stderr, done)
 
 
@@ -283,7 +283,7 @@ def until_only_libra_runs():
 def servers_come_and_go_with_the_load():
     """The steps of `libra-chaos server-groups`, in an elastic group beside the exclusive `default`."""
     run(LIBRA, "admin", "settings", "set", "rights", "off", "session.max-sessions", "50")
-    tokens = {user: (FOLDER / f"{user}.token").read_text() for user in ("alice", "bob")}
+    tokens = {user: (DIRECTORY / f"{user}.token").read_text() for user in ("alice", "bob")}
     variables = {
         "TOKENS": json.dumps({"admin": os.environ["LIBRA_TOKEN"], **tokens}),
         # The name of the node does not resolve, and the JDBC driver would look it up.
@@ -310,14 +310,14 @@ CASES = [
 
 
 def main():
-    if not FOLDER.exists():
+    if not DIRECTORY.exists():
         print("--- helm install", flush=True)
         install()
     log_in()
     for name, text in PROGRAMS.items():
-        (FOLDER / name).write_text(text)
+        (DIRECTORY / name).write_text(text)
     for user in ("alice", "bob"):
-        (FOLDER / f"{user}.token").write_text(run(LIBRA, "admin", "tokens", "create", "--user", user).split()[-1])
+        (DIRECTORY / f"{user}.token").write_text(run(LIBRA, "admin", "tokens", "create", "--user", user).split()[-1])
         run(LIBRA, "admin", "rights", "grant", "CODE", "--to", user)
     for case in CASES:
         if case.__name__ in sys.argv[3:] or not sys.argv[3:]:

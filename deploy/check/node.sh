@@ -51,20 +51,20 @@ start_node() {
   start_dns
 }
 
-# Keeps the kubelet away from the machine's folders and kernel settings.
+# Keeps the kubelet away from the machine's directories and kernel settings.
 isolate_node() {
-  local folder type options setting
+  local directory type options setting
   hostname node
   # After a new mount, the cgroup of this script is the root. So its limits hold for the pods too.
   findmnt --noheadings --list --output TARGET,FSTYPE,FS-OPTIONS --types cgroup,cgroup2 >"$NODE_DIR/cgroups"
-  while read -r folder type options; do
-    umount "$folder"
-    mount -t "$type" -o "$options" cgroup "$folder"
-    mkdir -p "$folder/$CGROUP"
+  while read -r directory type options; do
+    umount "$directory"
+    mount -t "$type" -o "$options" cgroup "$directory"
+    mkdir -p "$directory/$CGROUP"
   done <"$NODE_DIR/cgroups"
-  for folder in /run /var/lib /var/log; do
-    mkdir -p "$NODE_DIR$folder"
-    mount --bind "$NODE_DIR$folder" "$folder"
+  for directory in /run /var/lib /var/log; do
+    mkdir -p "$NODE_DIR$directory"
+    mount --bind "$NODE_DIR$directory" "$directory"
   done
   for setting in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops kernel/keys/root_max{keys,bytes}; do
     cat "/proc/sys/$setting" >"$NODE_DIR/${setting##*/}"

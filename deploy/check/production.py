@@ -1,10 +1,10 @@
-"""Follows deploy/docs/production.md word by word: `production.py RELEASE_FOLDER`, as root.
+"""Follows deploy/docs/production.md word by word: `production.py RELEASE_DIRECTORY`, as root.
 
 Boots six Debians with systemd in containers of systemd-nspawn, with the addresses of the page and a network of their
 own. A MinIO in that network is the reader's object store. Each `bash` block runs in the containers that its first line
 names. If a `text` block follows it directly, the output must have those lines.
 
-RELEASE_FOLDER is that of `deploy/release`. The first run makes the Debian, and downloads Spark's packages and jars.
+RELEASE_DIRECTORY is that of `deploy/release`. The first run makes the Debian, and downloads Spark's packages and jars.
 Needs mmdebstrap, systemd-nspawn, ssh, and `minio`: in PATH, or in LIBRA_TEST_MINIO as tests/lake.sh prints it.
 """
 
@@ -48,7 +48,7 @@ def run(*command, **options):
 
 
 def system():
-    """A Debian as a tar file, and the folders that replace downloads: by their paths in a container."""
+    """A Debian as a tar file, and the directories that replace downloads: by their paths in a container."""
     cache = CACHE / "production"
     cache.mkdir(parents=True, exist_ok=True)
     tar, wheels, jars = cache / "debian-nftables.tar", cache / f"wheels-{SPARK}", CACHE / "jars"
@@ -86,8 +86,8 @@ def control_groups(name):
 
 
 class Machine:
-    def __init__(self, name, address, folder, tar, mounts, key):
-        self.name, self.address, self.key, root = name, address, key, folder / name
+    def __init__(self, name, address, directory, tar, mounts, key):
+        self.name, self.address, self.key, root = name, address, key, directory / name
         root.mkdir()
         run("tar", "-C", root, "-xf", tar)
         (root / "etc/hostname").write_text(name)
@@ -113,14 +113,14 @@ class Machine:
         command += ["systemd-nspawn", "--quiet", f"--directory={root}", f"--network-namespace-path=/run/netns/{self.space}"]
         command += [f"--bind-ro={source.resolve()}:{target}" for target, source in mounts.items()]
         command += ["--capability=CAP_NET_ADMIN", "--register=no", "--keep-unit", "--boot", "--console=pipe"]
-        with open(folder / f"{name}.log", "w", encoding="utf-8") as log:
+        with open(directory / f"{name}.log", "w", encoding="utf-8") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def end(self):
         stop(self.process)
         for group in self.groups:
-            for folder, _, _ in os.walk(group, topdown=False):
-                os.rmdir(folder)
+            for directory, _, _ in os.walk(group, topdown=False):
+                os.rmdir(directory)
 
     def ssh(self, script):
         command = ["ip", "netns", "exec", BRIDGE, "ssh", "-q", "-i", self.key, "-o", "StrictHostKeyChecking=no"]
@@ -140,11 +140,11 @@ def stop(process):
     process.wait()
 
 
-def start_store(folder):
-    (folder / "store/lake").mkdir(parents=True)
+def start_store(directory):
+    (directory / "store/lake").mkdir(parents=True)
     command = ["ip", "netns", "exec", BRIDGE, os.environ.get("LIBRA_TEST_MINIO", "minio"), "server", "store"]
     command += ["--quiet", "--certs-dir", "certs", "--address", f"{OUTSIDE}:9000"]
-    return subprocess.Popen(command, cwd=folder, env=os.environ | STORE_KEYS | {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"})
+    return subprocess.Popen(command, cwd=directory, env=os.environ | STORE_KEYS | {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"})
 
 
 @contextlib.contextmanager
@@ -153,8 +153,8 @@ def booted(release):
     tar, mounts = system()
     archive = next(release.glob("libra-*-linux-*.tar.gz"))
     with contextlib.ExitStack() as cleanup:
-        folder = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
-        key = folder / "key"
+        directory = pathlib.Path(cleanup.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
+        key = directory / "key"
         run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
         for space in [BRIDGE, *(f"{BRIDGE}-{name}" for name in MACHINES)]:
             run("ip", "netns", "add", space)
@@ -163,12 +163,12 @@ def booted(release):
         run("ip", "-n", BRIDGE, "address", "add", f"{OUTSIDE}/24", "dev", "bridge")
         for link in ["bridge", "lo"]:
             run("ip", "-n", BRIDGE, "link", "set", link, "up")
-        cleanup.callback(stop, start_store(folder))
+        cleanup.callback(stop, start_store(directory))
         machines = {}
         for name, address in MACHINES.items():
-            machines[name] = Machine(name, address, folder, tar, mounts, key)
+            machines[name] = Machine(name, address, directory, tar, mounts, key)
             cleanup.callback(machines[name].end)
-            shutil.copy(archive, folder / name / "root")
+            shutil.copy(archive, directory / name / "root")
         for machine in machines.values():
             machine.until_booted()
         yield machines

@@ -34,7 +34,7 @@ TRAINING_SETTINGS = {
 # Java ignores an archive without a word if one of these values has changed.
 STAMP = 'stat -Lc "%s %Y" "${jars[@]}" && stat -Lc %s "$real/lib/modules" "$real/lib/server/libjvm.so"'
 # Java uses an archive only if the class path begins with the archive's jars, in the same order. But Spark begins it with
-# the folder conf, and the order of `jars/*` depends on the file system. No setting changes that, so this script does.
+# the directory conf, and the order of `jars/*` depends on the file system. No setting changes that, so this script does.
 JAVA = r"""
 arguments=("$@")
 run() { exec "$real/bin/java" "$@" "${arguments[@]}"; }
@@ -83,15 +83,15 @@ def find_java():
     return Path(re.search(r"java\.home = (.*)", said)[1])
 
 
-def make_home(folder, java, jars):
+def make_home(directory, java, jars):
     """Returns the JAVA_HOME for this Java and these jars, and creates it if necessary. It works without its archive too."""
     core = next(jar for jar in jars if Path(jar).name.startswith("spark-core_"))
     script = f"real={shlex.quote(str(java))}\ncore={shlex.quote(core)}\njars=({shlex.join(jars)})\ncurrent_stamp() {{ {STAMP}; }}\n"
     stamp = run(["bash"], input=f"{script}current_stamp", env={"PATH": os.environ["PATH"]}).strip()
     script += f"stamp={shlex.quote(stamp)}\n{JAVA}"
-    home = folder / hashlib.sha256(os.fsencode(f"{folder}{script}")).hexdigest()[:16]
+    home = directory / hashlib.sha256(os.fsencode(f"{directory}{script}")).hexdigest()[:16]
     if not home.exists():
-        with tempfile.TemporaryDirectory(dir=folder) as work:
+        with tempfile.TemporaryDirectory(dir=directory) as work:
             new = Path(work, "home")
             (new / "bin").mkdir(parents=True)
             (new / "bin/java").write_text(f"#!/usr/bin/env bash\narchive={shlex.quote(str(home / ARCHIVE))}\n{script}")
@@ -111,7 +111,7 @@ def make_home(folder, java, jars):
 
 
 def train(spark, plugin, java, work):
-    """Runs Spark in the folder `work`. Returns the list of the classes that it has loaded."""
+    """Runs Spark in the directory `work`. Returns the list of the classes that it has loaded."""
     settings = [f"--conf={key}={value}" for key, value in TRAINING_SETTINGS.items()]
     # The run creates a table. So it gets none of the user's settings, which may name a real catalog.
     environment = {name: value for name, value in os.environ.items() if name in ("PATH", "LANG", "LC_ALL")}
@@ -145,10 +145,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("spark", type=Path, metavar="SPARK_HOME")
     parser.add_argument("plugin", type=Path, metavar="JAR", help="Libra's plug-in for this Spark")
-    parser.add_argument("folder", type=Path, metavar="FOLDER", help="gets a folder class-archives")
+    parser.add_argument("directory", type=Path, metavar="DIRECTORY", help="gets a directory class-archives")
     parser.add_argument("--home-only", action="store_true", help="leaves the archive to a later run")
     options = parser.parse_args()
-    spark, folder, java = options.spark.resolve(), options.folder.resolve() / "class-archives", find_java()
+    spark, directory, java = options.spark.resolve(), options.directory.resolve() / "class-archives", find_java()
     if not any(spark.glob("jars/spark-core_*.jar")):
         sys.exit(f"{spark} is not a Spark: it has no jars/spark-core_*.jar")
     # findings/class-archive-path.sh shows why.
@@ -156,10 +156,10 @@ def main():
         sys.exit(f"Java 17 takes no classes of {spark} from an archive; allowed in this path are a-z, A-Z, 0-9 and _.+@~-")
     # Spark puts this jar first too, because other jars may contain older copies of it.
     jars = sorted(map(str, spark.glob("jars/*.jar")), key=lambda jar: ("/slf4j-api-" not in jar, jar))
-    folder.mkdir(parents=True, exist_ok=True)
-    home = make_home(folder, java, jars)
+    directory.mkdir(parents=True, exist_ok=True)
+    home = make_home(directory, java, jars)
     if not options.home_only:
-        with (folder / "lock").open("w") as lock:
+        with (directory / "lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             make_archive(home, spark, options.plugin.resolve(), java, jars)
     print(home)

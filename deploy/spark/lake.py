@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Adds a table format, or the connector for S3, to an installation of Spark: the jars, and the settings in its folder conf."""
+"""Adds a table format, or the connector for S3, to an installation of Spark: the jars, and the settings in its directory conf."""
 
 # `libra dev`, the image and deploy/docs/production.md all use this file. So it needs only Python's standard library.
 
@@ -71,11 +71,11 @@ def jars_of(part, home):
     return [(name, checksum) for versions, name, checksum in rows if spark in versions.split(",")]
 
 
-def remove_other_jars(part, folder, wanted):
+def remove_other_jars(part, directory, wanted):
     """Removes the jars that a part has for other versions of Spark. An upgrade by pip leaves them there."""
     for artifact, version in re.findall(rf"^{part} .*:(.+):(.+) ", JARS, re.MULTILINE):
         if (name := f"{artifact}-{version}.jar") not in wanted:
-            (folder / name).unlink(missing_ok=True)
+            (directory / name).unlink(missing_ok=True)
 
 
 def sha256(path):
@@ -101,15 +101,15 @@ def download(url, path, is_terminal):
             raise OSError(f"the connection ended after {file.tell()} of {total} bytes")
 
 
-def fetch(name, checksum, folder, options):
-    """Returns the path of the jar in `folder`. Downloads the jar if it is missing or damaged."""
+def fetch(name, checksum, directory, options):
+    """Returns the path of the jar in `directory`. Downloads the jar if it is missing or damaged."""
     group, artifact, version = name.split(":")
-    jar = folder / f"{artifact}-{version}.jar"
+    jar = directory / f"{artifact}-{version}.jar"
     if jar.is_file() and sha256(jar) == checksum:
         return jar
     url = "/".join([options.repository.rstrip("/"), *group.split("."), artifact, version, jar.name])
-    new = folder / f"{jar.name}.part"
-    folder.mkdir(parents=True, exist_ok=True)
+    new = directory / f"{jar.name}.part"
+    directory.mkdir(parents=True, exist_ok=True)
     try:
         download(url, new, options.terminal)
         if (found := sha256(new)) != checksum:
@@ -167,25 +167,25 @@ def main():
     parser.add_argument("home", type=Path, metavar="SPARK_HOME")
     parser.add_argument("parts", nargs="+", choices=SETTINGS)
     parser.add_argument("--repository", metavar="URL", default=REPOSITORY, help="a Maven repository; default: %(default)s")
-    parser.add_argument("--cache", type=Path, metavar="FOLDER", help="keeps the jars there; Spark gets links")
+    parser.add_argument("--cache", type=Path, metavar="DIRECTORY", help="keeps the jars there; Spark gets links")
     parser.add_argument("--download-only", action="store_true", help="writes no links and no settings")
     parser.add_argument("--terminal", action="store_true", default=sys.stderr.isatty(), help="draws each bar in one line")
     options = parser.parse_args()
     if {"delta", "iceberg"} <= set(options.parts):
         parser.error("choose either delta or iceberg, because each replaces Spark's catalog")
     refuse_second_format(options.home / "conf/spark-defaults.conf", options.parts)
-    folder = options.home / "jars"
+    directory = options.home / "jars"
     wanted = [jar for part in options.parts for jar in jars_of(part, options.home)]
-    jars = [fetch(name, checksum, options.cache or folder, options) for name, checksum in wanted]
+    jars = [fetch(name, checksum, options.cache or directory, options) for name, checksum in wanted]
     if options.download_only:
         return
     for jar in jars:
-        if not (folder / jar.name).exists():
+        if not (directory / jar.name).exists():
             # It may be a link into a cache that is gone.
-            (folder / jar.name).unlink(missing_ok=True)
-            (folder / jar.name).symlink_to(jar.absolute())
+            (directory / jar.name).unlink(missing_ok=True)
+            (directory / jar.name).symlink_to(jar.absolute())
     for part in options.parts:
-        remove_other_jars(part, folder, {jar.name for jar in jars})
+        remove_other_jars(part, directory, {jar.name for jar in jars})
         configure(options.home / "conf", part)
 
 

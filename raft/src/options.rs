@@ -29,7 +29,7 @@ pub struct Options {
     pub cluster_name: String,
     /// Id of this node, from 1. A data directory of another node is refused.
     pub node_id: NodeId,
-    /// Folder for log, vote, snapshots and marker. Created if it is missing.
+    /// Directory for log, vote, snapshots and marker. Created if it is missing.
     pub data_dir: PathBuf,
     /// The lock of `data_dir`, if the caller already has it. Default: the node acquires it.
     pub lock: Option<DirLock>,

@@ -35,12 +35,12 @@ def start_stub(binaries):
     return stub, json.loads(stub.stdout.readline())["spark"]
 
 
-def start_libra(binaries, spark, folder):
-    log = folder / "libra.log"
+def start_libra(binaries, spark, directory):
+    log = directory / "libra.log"
     settings = {
         "libra.session.mode": "ISOLATED",
         "libra.session.max-sessions": 100000,
-        "libra.node.data-dir": folder / "data",
+        "libra.node.data-dir": directory / "data",
         "libra.node.http": "127.0.0.1:0",
         "libra.node.grpc": "127.0.0.1:0",
         "libra.security.authentication": "token",
@@ -52,7 +52,7 @@ def start_libra(binaries, spark, folder):
     env = {key: value for key, value in os.environ.items() if not key.startswith("LIBRA_")}
     env["LIBRA_BOOTSTRAP_TOKEN"] = TOKEN
     with log.open("w") as out:
-        libra = subprocess.Popen(command, cwd=folder, env=env, stdout=out, stderr=out)
+        libra = subprocess.Popen(command, cwd=directory, env=env, stdout=out, stderr=out)
     watchdog = subprocess.Popen(
         ["bash", "-c", WATCHDOG, "watchdog", str(libra.pid)],
         stdin=subprocess.PIPE,
@@ -80,7 +80,7 @@ def address(libra, log):
     sys.exit(f"libra is not ready:\n{log.read_text()}")
 
 
-def try_out(schemathesis, url, folder):
+def try_out(schemathesis, url, directory):
     command = [
         schemathesis,
         "--config-file",
@@ -98,8 +98,8 @@ def try_out(schemathesis, url, folder):
         "--header",
         f"Authorization: Bearer {TOKEN}",
     ]
-    # Runs in the temporary folder, because schemathesis leaves files in its working directory.
-    return subprocess.run(command, cwd=folder, timeout=TIME_LIMIT, check=False).returncode
+    # Runs in the temporary directory, because schemathesis leaves files in its working directory.
+    return subprocess.run(command, cwd=directory, timeout=TIME_LIMIT, check=False).returncode
 
 
 def errors_in(log):
@@ -108,11 +108,11 @@ def errors_in(log):
 
 def main(binaries, schemathesis):
     with tempfile.TemporaryDirectory() as name:
-        folder = pathlib.Path(name)
+        directory = pathlib.Path(name)
         stub, spark = start_stub(binaries)
-        libra, watchdog, log = start_libra(binaries, spark, folder)
+        libra, watchdog, log = start_libra(binaries, spark, directory)
         try:
-            failed = try_out(schemathesis, address(libra, log), folder)
+            failed = try_out(schemathesis, address(libra, log), directory)
             alive = libra.poll() is None
             libra.send_signal(signal.SIGTERM)
             libra.wait(timeout=30)

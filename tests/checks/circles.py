@@ -1,4 +1,4 @@
-"""Fails if files or folders of one crate, or packages of the plug-in for Spark, import each other in a circle.
+"""Fails if files or directories of one crate, or packages of the plug-in for Spark, import each other in a circle.
 
 Reads the paths in the code outside tests, and follows `pub use` to the file that has the item. Imports from a module's
 own parents or children do not count.
@@ -94,7 +94,7 @@ def imports(source):
 
 
 def crate_imports(source):
-    """For each two neighbours, files or folders, the modules in which the first imports the second."""
+    """For each two neighbours, files or directories, the modules in which the first imports the second."""
     causes = collections.defaultdict(set)
     for one, other in imports(source):
         shared = sum(1 for _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(one, other)))

@@ -48,10 +48,10 @@ def ticks_ms(stat):
 class Build:
     """A coordinator and its Spark server."""
 
-    def __init__(self, checkout, profile, folder, processes):
-        self.folder, self.times_ms = folder, []
-        folder.mkdir()
-        jar, spark_port, port = folder / "plug-in.jar", free_port(), free_port()
+    def __init__(self, checkout, profile, directory, processes):
+        self.directory, self.times_ms = directory, []
+        directory.mkdir()
+        jar, spark_port, port = directory / "plug-in.jar", free_port(), free_port()
         subprocess.run([checkout / "coordinator/spark-plugin/build.sh", jar], check=True)
         settings = {
             "spark.driver.extraClassPath": jar,
@@ -73,9 +73,9 @@ class Build:
         self.connection = http.client.HTTPConnection("127.0.0.1", port)
 
     def start(self, name, command, processes, variables=None):
-        log = processes.enter_context(open(self.folder / f"{name}.log", "w"))
+        log = processes.enter_context(open(self.directory / f"{name}.log", "w"))
         variables = {**os.environ, "SPARK_LOCAL_IP": "127.0.0.1", **(variables or {})}
-        process = subprocess.Popen(command, cwd=self.folder, env=variables, stdout=log, stderr=log)
+        process = subprocess.Popen(command, cwd=self.directory, env=variables, stdout=log, stderr=log)
         processes.callback(process.wait)
         processes.callback(process.terminate)
         return process
@@ -116,7 +116,7 @@ class Build:
 
     def plugin_samples(self):
         """Stops the recording. Returns the number of samples in the plug-in, and of all samples."""
-        file = self.folder / "samples.jfr"
+        file = self.directory / "samples.jfr"
         self.recorder("JFR.stop", "name=cost", f"filename={file}")
         text = subprocess.check_output(["jfr", "print", "--stack-depth", "512", "--events", "jdk.ExecutionSample", file])
         samples = text.decode().split("jdk.ExecutionSample {")[1:]
@@ -175,8 +175,8 @@ def main():
     parser.add_argument("--profile", default="release")
     options = parser.parse_args()
     checkouts = {"before": options.older.resolve(), "now": Path(__file__).resolve().parents[2]}
-    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as processes:
-        builds = [Build(checkout, options.profile, Path(folder, name), processes) for name, checkout in checkouts.items()]
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as processes:
+        builds = [Build(checkout, options.profile, Path(directory, name), processes) for name, checkout in checkouts.items()]
         if options.insert:
             return compare_inserts(builds, options.calls)
         before, now = measure(builds, options.calls)

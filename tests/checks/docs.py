@@ -1,7 +1,7 @@
 """Checks the Markdown files of the repository, without a compiler: `docs.py`.
 
-- Each relative link leads to a file or folder of the repository, and its anchor to a heading.
-- Each path in backticks exists, if it begins with a folder at the top of the repository.
+- Each relative link leads to a file or directory of the repository, and its anchor to a heading.
+- Each path in backticks exists, if it begins with a directory at the top of the repository.
 - The README links to the index, and the index to each page. So no page is more than two clicks away.
 - The README and the pictures stay small.
 """
@@ -29,7 +29,7 @@ PATH = re.compile(r"[\w.-]+/[\w.*/-]*")
 
 
 def repository_paths():
-    """All files that Git has or would add, and their folders."""
+    """All files that Git has or would add, and their directories."""
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     files = subprocess.check_output(command, cwd=ROOT, text=True).split("\0")
     files = [pathlib.PurePosixPath(file) for file in files if file and (ROOT / file).exists()]

@@ -102,16 +102,16 @@ def run_here(module, port, results):
     tests.run(Report(results))
 
 
-def run(module, port, folder, seconds, python=sys.executable):
+def run(module, port, directory, seconds, python=sys.executable):
     """Runs one module in a process of its own; returns {test: verdict}."""
-    results, log = folder / "results", folder / "log"
+    results, log = directory / "results", directory / "log"
     results.write_text("")
-    settings = {"PYTHONPATH": str(folder), "SPARK_CONNECT_TESTING_REMOTE": "sc://localhost"}
+    settings = {"PYTHONPATH": str(directory), "SPARK_CONNECT_TESTING_REMOTE": "sc://localhost"}
     settings["SPARK_SKIP_CONNECT_COMPAT_TESTS"] = "1"  # there is no JVM in the process
     command = [python, __file__, "--here", module, str(port), results]
     with log.open("w") as out:
         try:
-            subprocess.run(command, cwd=folder, env=os.environ | settings, stdout=out, stderr=out,
+            subprocess.run(command, cwd=directory, env=os.environ | settings, stdout=out, stderr=out,
                            timeout=seconds, check=True)
             problem = {}
         except subprocess.SubprocessError as error:
@@ -138,12 +138,12 @@ def main():
     options = parser.parse_args()
     passed = worse = 0
     with tempfile.TemporaryDirectory() as name:
-        folder = pathlib.Path(name)
-        zipfile.ZipFile(pathlib.Path(os.environ["SPARK_HOME"], "python/lib/pyspark.zip")).extractall(folder)
-        tests = folder / TESTS.replace(".", "/")
+        directory = pathlib.Path(name)
+        zipfile.ZipFile(pathlib.Path(os.environ["SPARK_HOME"], "python/lib/pyspark.zip")).extractall(directory)
+        tests = directory / TESTS.replace(".", "/")
         modules = [".".join(path.relative_to(tests).with_suffix("").parts) for path in tests.rglob("test_*.py")]
         for module in sorted(module for module in modules if re.search(options.only, module)):
-            direct, libra = (run(module, port, folder, options.seconds_per_module)
+            direct, libra = (run(module, port, directory, options.seconds_per_module)
                              for port in (options.direct, options.libra))
             print(f"{module}: directly {counts(direct)}; through Libra {counts(libra)}", flush=True)
             passed += list(direct.values()).count("passed")

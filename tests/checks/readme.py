@@ -82,11 +82,11 @@ os._exit(0)
 class Dev:
     """A running `cargo dev`."""
 
-    def __init__(self, command, folder, environment):
-        self.log = folder / "dev.log"
+    def __init__(self, command, directory, environment):
+        self.log = directory / "dev.log"
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
-                ["bash", "-c", f"exec {command}"], cwd=folder, env=environment,
+                ["bash", "-c", f"exec {command}"], cwd=directory, env=environment,
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
             )
         began = time.monotonic()
@@ -102,10 +102,10 @@ class Dev:
         printed = self.log.read_text(errors="replace")
         return "".join(re.findall(r"^(?:export \w+=|curl\(\)).*\n", printed, re.M))
 
-    def kill_spark_in_a_notebook(self, folder, environment):
+    def kill_spark_in_a_notebook(self, directory, environment):
         kill = re.search(r"^kill -9 \d+ +# Spark$", self.log.read_text(errors="replace"), re.M)[0]
-        (folder / "views.py").write_text(NOTEBOOK)
-        run("bash", f"clients/bin/python views.py sc://localhost:15003 '{kill}'\n", folder, environment)
+        (directory / "views.py").write_text(NOTEBOOK)
+        run("bash", f"clients/bin/python views.py sc://localhost:15003 '{kill}'\n", directory, environment)
         if "Spark is back" not in self.log.read_text(errors="replace"):
             sys.exit("`cargo dev` has not said that it has started Spark again")
 
@@ -122,12 +122,12 @@ class Dev:
                 self.process.kill()
 
 
-def check_addresses(folder):
-    """Fails unless all programs that run in the folder listen only on 127.0.0.1."""
+def check_addresses(directory):
+    """Fails unless all programs that run in the directory listen only on 127.0.0.1."""
     sockets = set()
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            if (process / "cwd").readlink().is_relative_to(folder.resolve()):
+            if (process / "cwd").readlink().is_relative_to(directory.resolve()):
                 for file in (process / "fd").iterdir():
                     with contextlib.suppress(OSError):
                         sockets.add(str(file.readlink()))
@@ -139,13 +139,13 @@ def check_addresses(folder):
         sys.exit(f"`cargo dev` must listen on 127.0.0.1 alone: {addresses}")
 
 
-def prepare(binaries, folder):
-    """Makes a folder that looks like the built source tree; returns the environment."""
-    built = folder / "target/debug"
+def prepare(binaries, directory):
+    """Makes a directory that looks like the built source tree; returns the environment."""
+    built = directory / "target/debug"
     built.parent.mkdir()
     built.symlink_to(binaries)
-    shutil.copytree(ROOT / "deploy/examples", folder / "deploy/examples")
-    shim = folder / "bin/cargo"
+    shutil.copytree(ROOT / "deploy/examples", directory / "deploy/examples")
+    shim = directory / "bin/cargo"
     shim.parent.mkdir()
     shim.write_text(f'#!/bin/sh\n[ "$1" = dev ] && shift && exec "{binaries}/libra" dev "$@"\nexit 1\n')
     shim.chmod(0o755)
@@ -158,20 +158,20 @@ def prepare(binaries, folder):
     return environment
 
 
-def run(language, text, folder, environment, login=""):
+def run(language, text, directory, environment, login=""):
     """Runs one block after the lines `login`; its functions and exported variables hold for the next ones. Returns its output."""
     if language == "python":
         names = {"def run_sql": "libra_sql.py", "SparkSession": "notebook.py", "flightsql": "flight.py"}
         (name,) = (name for part, name in names.items() if part in text)
-        (folder / name).write_text(text)
+        (directory / name).write_text(text)
         return ""
-    saved, functions = folder / "environment", folder / "functions"
+    saved, functions = directory / "environment", directory / "functions"
     functions.touch()
     script = f"set -eo pipefail\n. '{functions}'\n{DOCTOR}\n{login}{text}\nenv -0 >'{saved}'\ndeclare -f >'{functions}'\n"
     began = time.monotonic()
     try:
         done = subprocess.run(
-            ["bash", "-c", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL,
+            ["bash", "-c", script], cwd=directory, env=environment, stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=COMMAND_WITHIN,
         )
     except subprocess.TimeoutExpired as late:
@@ -185,12 +185,12 @@ def run(language, text, folder, environment, login=""):
     return done.stdout
 
 
-def run_examples(folder, environment):
+def run_examples(directory, environment):
     """Runs the page of the examples. Its variables do not reach other pages."""
     environment, printed = dict(environment), []
     for language, text in BLOCK.findall((ROOT / EXAMPLES).read_text(encoding="utf-8")):
         if language == "bash":
-            printed = run(language, text, folder, environment).splitlines()
+            printed = run(language, text, directory, environment).splitlines()
         # dbt begins each line with the time.
         elif missing := [line for line in text.splitlines() if not any(it.endswith(line) for it in printed)]:
             sys.exit(f"this command has not printed {missing}")
@@ -222,13 +222,13 @@ def main():
     pages = {page: blocks_of(page) for page in select(sys.argv[2:])}
     dev, done = None, []
     with tempfile.TemporaryDirectory() as name:
-        folder = pathlib.Path(name)
-        environment = prepare(binaries, folder)
+        directory = pathlib.Path(name)
+        environment = prepare(binaries, directory)
         try:
             for page, blocks in pages.items():
                 print(f"--- {page}", flush=True)
                 if page == EXAMPLES:
-                    run_examples(folder, environment)
+                    run_examples(directory, environment)
                     continue
                 if page == HIGH_AVAILABILITY:
                     dev.kill_node(3)
@@ -243,21 +243,21 @@ def main():
                         if page == POLICIES:
                             environment.pop("LIBRA_TOKEN", None)
                             done.clear()
-                        dev = Dev(command, folder, environment)
+                        dev = Dev(command, directory, environment)
                         for earlier in done:
-                            run(*earlier, folder, environment, dev.login())
+                            run(*earlier, directory, environment, dev.login())
                     else:
-                        output += run(language, text, folder, environment, "" if page == POLICIES else dev.login())
+                        output += run(language, text, directory, environment, "" if page == POLICIES else dev.login())
                         done.append((language, text))
                 if PROMISED.get(page, "") not in output:
                     sys.exit(f"the commands of {page} have not printed {PROMISED[page]}")
                 if page == FIRST_STEPS:
-                    dev.kill_spark_in_a_notebook(folder, environment)
+                    dev.kill_spark_in_a_notebook(directory, environment)
                 if page in (FRONT_PAGE, FIRST_STEPS):
-                    check_addresses(folder)
+                    check_addresses(directory)
         finally:
             with contextlib.suppress(OSError):
-                os.kill(int((folder / "node-4.pid").read_text()), signal.SIGTERM)
+                os.kill(int((directory / "node-4.pid").read_text()), signal.SIGTERM)
             if dev:
                 dev.stop()
     print(f"every command works: {', '.join(pages)}")

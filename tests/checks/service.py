@@ -1,4 +1,4 @@
-"""Fails if a crate, a service or a folder of the services is too large, if a port can use a service without naming a
+"""Fails if a crate, a service or a directory of the services is too large, if a port can use a service without naming a
 caller, or if it gets a service that it does not use.
 """
 
@@ -39,9 +39,9 @@ TEST_MODULE = "#[cfg(test)]\nmod tests {"
 PORT_SERVICE = re.compile(r"^    pub (\w+): Arc<(?:Core|\w+Service)>,$", re.M)
 
 
-def shipped(folder):
-    """The Rust code in a folder, without its tests."""
-    paths = [path for path in folder.rglob("*.rs") if not TEST_FILE.search(path.relative_to(ROOT).as_posix())]
+def shipped(directory):
+    """The Rust code in a directory, without its tests."""
+    paths = [path for path in directory.rglob("*.rs") if not TEST_FILE.search(path.relative_to(ROOT).as_posix())]
     return "".join(path.read_text(encoding="utf-8").partition(TEST_MODULE)[0] for path in paths)
 
 
@@ -50,10 +50,10 @@ def size_problems():
         lines = shipped(ROOT / crate / "src").count("\n")
         if lines > MAX_CRATE_LINES:
             yield f"{crate}: {lines} shipped lines; allowed: {MAX_CRATE_LINES}"
-    for folder in sorted({path.parent for path in SOURCE.rglob("*.rs")}):
-        count = sum(path.is_file() for path in folder.iterdir())
+    for directory in sorted({path.parent for path in SOURCE.rglob("*.rs")}):
+        count = sum(path.is_file() for path in directory.iterdir())
         if count > MAX_FILES:
-            yield f"{folder.relative_to(ROOT)}: {count} files; allowed: {MAX_FILES}"
+            yield f"{directory.relative_to(ROOT)}: {count} files; allowed: {MAX_FILES}"
 
 
 def method_problems():

@@ -95,8 +95,8 @@ def main() -> int:
         # Some machines do not have promtool. The checks above have run without it.
         print("promtool is missing (apt-get install prometheus): rules NOT tested", file=sys.stderr)
     else:
-        with tempfile.TemporaryDirectory() as folder:
-            rules = Path(folder) / "dashboard.yml"
+        with tempfile.TemporaryDirectory() as directory:
+            rules = Path(directory) / "dashboard.yml"
             plain = [e.replace("$__rate_interval", "1m").replace("$", "") for e in asked]
             records = [f"      - {{record: 'a:b', labels: {{n: '{n}'}}, expr: {json.dumps(e)}}}"
                        for n, e in enumerate(plain)]

@@ -26,11 +26,11 @@ STAGES = {
 }
 
 
-def rust_names(folder):
+def rust_names(directory):
     """The possible names of the tests below the root of a crate."""
-    for file in folder.rglob("*.rs"):
+    for file in directory.rglob("*.rs"):
         text = file.read_text(encoding="utf-8")
-        path = re.sub(r"(^|/)(lib|main|mod)$", "", str(file.relative_to(folder).with_suffix("")))
+        path = re.sub(r"(^|/)(lib|main|mod)$", "", str(file.relative_to(directory).with_suffix("")))
         functions, modules = RUST_TEST.findall(text), ["", *re.findall(r"\bmod (\w+) \{", text)]
         # A macro makes a test or a module of each row of its table.
         rows = re.findall(r"^ +(?:\w+::)?(\w+)(?:: [\d_]+)?,$", text, re.M)

@@ -5,8 +5,8 @@ CACHE="${LIBRA_CACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/libra}"
 VENV="$CACHE/test-python"
 PATH="$PATH:$VENV/bin"
 
-# venv FOLDER FILE [MORE]...: the venv of a file of requirements, made anew when a file changes. What MORE
-# names is a second version: it goes to a folder of the venv that is called as the file.
+# venv DIRECTORY FILE [MORE]...: the venv of a file of requirements, made anew when a file changes. What MORE
+# names is a second version: it goes to a directory of the venv that is called as the file.
 venv() (
   local there="$1" stamp="$1/complete" lock more
   # Most modules are never imported. Python compiles the others on their first use.
@@ -108,14 +108,14 @@ need_kerberos() {
   export LIBRA_TEST_KERBEROS="$CACHE/krb5kdc"
 }
 
-# The Python packages with which clients log in with Kerberos, as a folder for PYTHONPATH. Only long tests use them.
+# The Python packages with which clients log in with Kerberos, as a directory for PYTHONPATH. Only long tests use them.
 need_kerberos_clients() {
   local root="$CACHE/krb5-config.mit" there="$CACHE/test-kerberos" include flags libraries
   unpack_debian usr/bin/krb5-config.mit krb5-multidev comerr-dev
   include="$root/usr/include"
   flags="-O0 -DHAS_GSSAPI_EXT_H -I$include/mit-krb5 -I$include"
   libraries="-l:libgssapi_krb5.so.2 -l:libkrb5.so.3 -l:libcom_err.so.2"
-  # The script of the package names the folders of an installed one.
+  # The script of the package names the directories of an installed one.
   mkdir -p "$root/shim"
   cat >"$root/shim/krb5-config" <<END
 #!/bin/sh
@@ -159,7 +159,7 @@ need_large_clients() {
   venv "$LIBRA_TEST_AIRFLOW" tests/tests/real/livy/requirements.txt
   venv "$LIBRA_TEST_LIVY_DBT" tests/tests/real/livy/dbt.txt
   venv "$LIBRA_TEST_SUPERSET" deploy/superset/requirements.txt
-  # pip writes into the folder that it installs.
+  # pip writes into the directory that it installs.
   cp -rT deploy/superset "$WORK/superset"
   "$LIBRA_TEST_SUPERSET/bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$WORK/superset"
 }
@@ -205,12 +205,12 @@ use_spark() {
 
 # The plug-in's jar for the Spark in SPARK_HOME. It is built again only after a change.
 need_plugin() {
-  local folder="$TARGET_DIR/spark-plugin" hash
+  local directory="$TARGET_DIR/spark-plugin" hash
   hash="$({
     echo "$SPARK_HOME"/jars/spark-core_*
     find coordinator/spark-plugin/{build.sh,src/main} -type f -exec sha256sum {} + | sort
   } | sha256sum)"
-  export LIBRA_TEST_PLUGIN="$folder/libra-spark-${hash:0:16}.jar"
+  export LIBRA_TEST_PLUGIN="$directory/libra-spark-${hash:0:16}.jar"
   [[ -f $LIBRA_TEST_PLUGIN ]] || coordinator/spark-plugin/build.sh "$LIBRA_TEST_PLUGIN"
 }
 

@@ -5,9 +5,9 @@
 #   TIER        `short` as in CI, or `long`
 #   ONLY        the regular expression of `tests/run only`, or nothing
 #   ONE_SPARK   if not empty, no test runs on a second version of Spark
-#   RESULTS     a folder: STAGE.due lists the stage's tests, and STAGE.log is nextest's output
-#   WORK        a temporary folder of the run
-#   TARGET_DIR  Cargo's folder
+#   RESULTS     a directory: STAGE.due lists the stage's tests, and STAGE.log is nextest's output
+#   WORK        a temporary directory of the run
+#   TARGET_DIR  Cargo's directory
 
 source tests/runner/install.sh
 

@@ -300,7 +300,7 @@ mod tests {
     fn settings_tell_what_users_of_one_spark_do_to_each_other() {
         let spark = "org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol";
         let cloud = "org.apache.spark.internal.io.cloud.PathOutputCommitProtocol";
-        let ours = "org.libra.spark.JobFolderCommitProtocol";
+        let ours = "org.libra.spark.JobDirectoryCommitProtocol";
         for (kept_lists, protocol, stale, loses) in [
             ("1000", spark, true, true),
             ("0", spark, false, true),

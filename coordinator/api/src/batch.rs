@@ -35,10 +35,10 @@ pub struct SubmitBatchRequest {
     /// Jars for the driver and the executors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jars: Vec<String>,
-    /// Files for the working folder of each executor.
+    /// Files for the working directory of each executor.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
-    /// Archives that are unpacked in the working folder of each executor.
+    /// Archives that are unpacked in the working directory of each executor.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub archives: Vec<String>,
     /// A name that is shown with the batch; at most 256 bytes.
@@ -204,10 +204,10 @@ pub struct Batch {
     /// Jars for the driver and the executors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jars: Vec<String>,
-    /// Files for the working folder of each executor.
+    /// Files for the working directory of each executor.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
-    /// Archives that are unpacked in the working folder of each executor.
+    /// Archives that are unpacked in the working directory of each executor.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub archives: Vec<String>,
     /// When the batch was accepted.

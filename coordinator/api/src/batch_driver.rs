@@ -70,7 +70,7 @@ pub struct LogNode {
     pub url: String,
 }
 
-/// How a driver runs the program of a batch: it downloads `files` to an empty folder, and runs `spark-submit` there.
+/// How a driver runs the program of a batch: it downloads `files` to an empty directory, and runs `spark-submit` there.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchCommand {
     /// The arguments of `spark-submit`.
@@ -87,7 +87,7 @@ pub struct BatchCommand {
 /// An uploaded file that the program needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchFile {
-    /// Name of the file in the working folder.
+    /// Name of the file in the working directory.
     pub name: String,
     /// Path on every coordinator, such as `/spark/batches/batch-1/files/job.py`.
     pub url: String,

@@ -86,8 +86,8 @@ mod tests {
 
     /// The plug-in's tests read the same files.
     fn check<T: Serialize + DeserializeOwned>(name: &str) {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/plugin");
-        let text = std::fs::read(format!("{folder}/{name}.json")).unwrap();
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/plugin");
+        let text = std::fs::read(format!("{directory}/{name}.json")).unwrap();
         let example: Value = serde_json::from_slice(&text).unwrap();
         assert_eq!(json!(T::deserialize(&example).unwrap()), example, "{name}");
     }

@@ -176,21 +176,21 @@ fn parse_token(text: &str) -> Result<String, TokenError> {
 
 /// The file in which `libra login` stores the token.
 fn stored_token_file() -> Option<PathBuf> {
-    let folder = |name| {
+    let directory = |name| {
         std::env::var_os(name)
             .filter(|it| !it.is_empty())
             .map(PathBuf::from)
     };
-    let config = folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")));
+    let config = directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")));
     Some(config?.join("libra").join("token"))
 }
 
 /// Replaces the stored token atomically.
 fn write(path: &Path, token: &str) -> io::Result<()> {
-    let folder = path.parent().unwrap_or(Path::new("."));
-    fs::create_dir_all(folder)?;
+    let directory = path.parent().unwrap_or(Path::new("."));
+    fs::create_dir_all(directory)?;
     // Only its owner can read this file.
-    let mut file = NamedTempFile::new_in(folder)?;
+    let mut file = NamedTempFile::new_in(directory)?;
     writeln!(file, "{token}")?;
     file.persist(path)?;
     Ok(())
@@ -210,8 +210,8 @@ mod tests {
 
     #[test]
     fn a_stored_token_is_for_its_owner_only() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("libra").join("token");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("libra").join("token");
         for token in ["first", "second"] {
             write(&path, token).unwrap();
             assert_eq!(read(&path).unwrap(), token);

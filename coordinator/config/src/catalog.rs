@@ -6,14 +6,14 @@ use libra_config_derive::Section;
 
 use super::parse::{Allowed, some, text};
 
-/// A Hive metastore and the folder of its tables.
+/// A Hive metastore and the directory of its tables.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "spark.catalog")]
 pub struct Catalog {
     /// Hive metastore of all servers and batches that Libra starts, such as thrift://host:9083.
     #[key(one = some(metastore))]
     pub metastore: Option<String>,
-    /// Warehouse folder or URL, such as s3://bucket/tables; unset = the default of each Spark server.
+    /// Warehouse directory or URL, such as s3://bucket/tables; unset = the default of each Spark server.
     #[key(one = some(text))]
     pub warehouse: Option<String>,
 }
@@ -28,7 +28,7 @@ impl Catalog {
             ]
         });
         let warehouse = self.warehouse.as_deref();
-        let warehouse = warehouse.map(|folder| ("spark.sql.warehouse.dir", folder));
+        let warehouse = warehouse.map(|directory| ("spark.sql.warehouse.dir", directory));
         let settings = metastore.into_iter().flatten().chain(warehouse);
         settings
             .map(|(key, value)| (key.to_owned(), value.to_owned()))

@@ -10,7 +10,7 @@ mod allocation;
 mod binder;
 mod catalog;
 pub mod cluster_settings;
-pub mod data_folder;
+pub mod data_directory;
 mod declaration;
 mod encoding;
 mod error;

@@ -33,7 +33,7 @@ const TEST_VARIABLES: &str = "LIBRA_TEST_";
 /// The sources of the configuration.
 #[derive(Debug, Clone, Default)]
 pub struct LoadOptions {
-    /// Path of the configuration file, from `--config`. `None` = `application.yml` in `folder`, if it exists.
+    /// Path of the configuration file, from `--config`. `None` = `application.yml` in `directory`, if it exists.
     pub config_path: Option<PathBuf>,
     /// Each `--set key=value`, in order. Later values override earlier ones.
     pub set: Vec<String>,
@@ -42,8 +42,8 @@ pub struct LoadOptions {
     /// Environment variables: name and value. Those named `LIBRA_*` are settings, unless their value is empty.
     /// Placeholders can use all variables.
     pub env: Vec<(String, String)>,
-    /// The folder of `application.yml`. If no file is read, relative paths start here. Empty = the current folder.
-    pub folder: PathBuf,
+    /// The directory of `application.yml`. If no file is read, relative paths start here. Empty = the current directory.
+    pub directory: PathBuf,
 }
 
 #[derive(Debug, Clone)]
@@ -82,7 +82,7 @@ impl Config {
         set_layer(&mut binder, &placeholders, &options.set);
 
         let base = file.as_deref().and_then(Path::parent);
-        let base = base.unwrap_or(&options.folder).to_owned();
+        let base = base.unwrap_or(&options.directory).to_owned();
         finish(&mut binder, &base);
         read_pools(&mut binder, &mut warnings);
         if binder.mistakes.is_empty() {
@@ -102,7 +102,7 @@ fn find_file(options: &LoadOptions) -> Option<PathBuf> {
     options
         .config_path
         .clone()
-        .or_else(|| Some(options.folder.join(DEFAULT_FILE)).filter(|default| default.is_file()))
+        .or_else(|| Some(options.directory.join(DEFAULT_FILE)).filter(|default| default.is_file()))
 }
 
 fn file_layer(
@@ -237,11 +237,11 @@ fn set_layer(binder: &mut Binder, placeholders: &Placeholders, set: &[String]) {
     }
 }
 
-/// Makes a path absolute. `base` is the folder of a relative path. Absolute paths are needed because Spark and other
+/// Makes a path absolute. `base` is the directory of a relative path. Absolute paths are needed because Spark and other
 /// programs use them too, and because `file:` URLs must be absolute.
 fn resolved(base: &Path, path: impl AsRef<Path>) -> PathBuf {
     let path = base.join(path);
-    // This fails only if there is no current folder. Then the first use of the path reports the error.
+    // This fails only if there is no current directory. Then the first use of the path reports the error.
     std::path::absolute(&path).unwrap_or(path)
 }
 
@@ -252,8 +252,8 @@ fn finish(binder: &mut Binder, base: &Path) {
     config.derive_mode();
     let launch = &mut config.spark.launch;
     let (tls, jwt) = (&mut config.tls, &mut config.security.jwt);
-    for folder in [&mut config.node.data_dir, &mut launch.spark_home] {
-        *folder = resolved(base, &*folder);
+    for directory in [&mut config.node.data_dir, &mut launch.spark_home] {
+        *directory = resolved(base, &*directory);
     }
     if let Some(jar) = launch.jar.as_mut().filter(|jar| !jar.contains(":/")) {
         *jar = resolved(base, &*jar).display().to_string();

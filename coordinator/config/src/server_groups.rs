@@ -137,10 +137,10 @@ fn conf_of(config: &Config, own: &BTreeMap<String, String>) -> BTreeMap<String, 
     conf
 }
 
-/// Whether a server with these own settings keeps the uploads and keys of sessions in a folder that outlives it.
-pub fn has_shared_folder(config: &Config, own: &BTreeMap<String, String>) -> bool {
+/// Whether a server with these own settings keeps the uploads and keys of sessions in a directory that outlives it.
+pub fn has_shared_directory(config: &Config, own: &BTreeMap<String, String>) -> bool {
     let conf = conf_of(config, own);
-    let keys = ["spark.libra.sharedFolder", "spark.sql.warehouse.dir"];
+    let keys = ["spark.libra.sharedDirectory", "spark.sql.warehouse.dir"];
     config.spark.launch.hadoop.runs_as_user() || keys.iter().any(|it| conf.contains_key(*it))
 }
 

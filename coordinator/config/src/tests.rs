@@ -11,10 +11,10 @@ use super::*;
 
 /// Loads `yaml` as the configuration file, with these environment variables and `--set` values.
 fn load(yaml: &str, env: &[(&str, &str)], set: &[&str]) -> Result<Loaded, String> {
-    let folder = TempDir::new().unwrap();
-    let file = folder.path().join("application.yml");
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("application.yml");
     std::fs::write(&file, yaml).unwrap();
-    load_from(&folder, env, set)
+    load_from(&directory, env, set)
 }
 
 fn load_file(path: std::path::PathBuf) -> Result<Loaded, ConfigError> {
@@ -24,7 +24,7 @@ fn load_file(path: std::path::PathBuf) -> Result<Loaded, ConfigError> {
     })
 }
 
-fn load_from(folder: &TempDir, env: &[(&str, &str)], set: &[&str]) -> Result<Loaded, String> {
+fn load_from(directory: &TempDir, env: &[(&str, &str)], set: &[&str]) -> Result<Loaded, String> {
     Config::load(LoadOptions {
         config_path: None,
         set: set.iter().map(|s| (*s).to_owned()).collect(),
@@ -32,11 +32,11 @@ fn load_from(folder: &TempDir, env: &[(&str, &str)], set: &[&str]) -> Result<Loa
             .iter()
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
             .collect(),
-        folder: folder.path().to_owned(),
+        directory: directory.path().to_owned(),
         defaults: Vec::new(),
     })
     .map_err(|e| {
-        let prefix = format!("{}/", folder.path().display());
+        let prefix = format!("{}/", directory.path().display());
         e.to_string().replace(&prefix, "")
     })
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::install::cache_folder;
+use crate::install::cache_directory;
 use crate::programs::Pyspark;
 use crate::say;
 use crate::watchdog::{self, Watched};
@@ -26,9 +26,9 @@ pub(crate) struct MissingArchive {
 }
 
 /// Gives `pyspark` the Java that uses the archive as soon as it exists. Spark also runs without it, so a failure is
-/// only reported. `data` is the data folder.
+/// only reported. `data` is the data directory.
 pub(crate) fn prepare(pyspark: &mut Pyspark, plugin: &Path, data: &Path) -> Option<MissingArchive> {
-    let cache = cache_folder().ok()?;
+    let cache = cache_directory().ok()?;
     let arguments = [
         Path::new("-I"),
         Path::new("-c"),

@@ -1,4 +1,4 @@
-//! Installs a fixed version of pyspark once, with pip, in a virtual environment in the cache folder. Since version
+//! Installs a fixed version of pyspark once, with pip, in a virtual environment in the cache directory. Since version
 //! 25.2, pip resumes broken downloads by itself.
 
 use std::fs::File;
@@ -25,25 +25,25 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 /// Number of lines from the end of pip's output that an error message shows.
 const TAIL_LINES: usize = 15;
 
-/// Name of the folder for the virtual environment, in the cache folder.
+/// Name of the directory for the virtual environment, in the cache directory.
 pub(crate) fn venv_name(version: &str) -> String {
     format!("pyspark-{version}")
 }
 
-/// `$LIBRA_CACHE_DIR`, else `libra` in the user's cache folder.
-pub(crate) fn cache_folder() -> Result<PathBuf> {
-    let folder = |name, below| {
+/// `$LIBRA_CACHE_DIR`, else `libra` in the user's cache directory.
+pub(crate) fn cache_directory() -> Result<PathBuf> {
+    let directory = |name, below| {
         let value = std::env::var_os(name).filter(|value| !value.is_empty())?;
         Some(Path::new(&value).join(below))
     };
-    let cache = folder("LIBRA_CACHE_DIR", "")
-        .or_else(|| folder("XDG_CACHE_HOME", "libra"))
-        .or_else(|| folder("HOME", ".cache/libra"))
-        .context("no cache folder: set LIBRA_CACHE_DIR or HOME")?;
+    let cache = directory("LIBRA_CACHE_DIR", "")
+        .or_else(|| directory("XDG_CACHE_HOME", "libra"))
+        .or_else(|| directory("HOME", ".cache/libra"))
+        .context("no cache directory: set LIBRA_CACHE_DIR or HOME")?;
     Ok(std::path::absolute(cache)?)
 }
 
-/// Finds pyspark in the cache folder, or installs it. Spark can start after that, but Python functions also need
+/// Finds pyspark in the cache directory, or installs it. Spark can start after that, but Python functions also need
 /// [`packages`].
 pub(crate) fn pyspark(cache: &Path, version: &str, stop: &Stop) -> Result<Pyspark> {
     let venv = cache.join(venv_name(version));
@@ -79,7 +79,7 @@ pub(crate) fn packages(cache: &Path, version: &str, stop: &Stop) {
     }
 }
 
-/// Locks the cache folder against other programs that install something there.
+/// Locks the cache directory against other programs that install something there.
 pub(crate) fn lock(cache: &Path) -> Result<File> {
     std::fs::create_dir_all(cache).with_context(|| cache.display().to_string())?;
     let lock = File::create(cache.join("install.lock"))?;
@@ -168,9 +168,9 @@ fn installed(venv: &Path) -> Option<Pyspark> {
     })
 }
 
-/// Removes a folder if it exists.
-pub(crate) fn remove(folder: &Path) -> std::io::Result<()> {
-    match std::fs::remove_dir_all(folder) {
+/// Removes a directory if it exists.
+pub(crate) fn remove(directory: &Path) -> std::io::Result<()> {
+    match std::fs::remove_dir_all(directory) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
         Ok(()) | Err(_) => Ok(()),
     }

@@ -1,6 +1,6 @@
 //! `--table-format` and `--warehouse`.
 //!
-//! With these options the data folder gets a `SPARK_HOME` of its own: links to pyspark's files, and what
+//! With these options the data directory gets a `SPARK_HOME` of its own: links to pyspark's files, and what
 //! `deploy/spark/lake.py` adds. Servers, batches and the metastore all start from there, so all have
 //! the same jars and settings.
 //!
@@ -29,7 +29,7 @@ pub(crate) const EXTENSIONS_KEY: &str = "spark.sql.extensions";
 /// prefix, and this `spark-env.sh` takes it away.
 const SPARK_ENV: &str =
     "for name in \"${!HADOOP_AWS_@}\"; do export \"${name#HADOOP_}=${!name}\"; done\n";
-/// File in the data folder with the options that its tables were made with. Plain `libra dev` writes none.
+/// File in the data directory with the options that its tables were made with. Plain `libra dev` writes none.
 const MADE_WITH: &str = "table-options";
 
 /// Downloads the jars that the options need, if the cache lacks them.
@@ -40,7 +40,7 @@ pub(crate) fn download(pyspark: &Pyspark, options: &Options, stop: &Stop) -> Res
     run_script(&pyspark.home, &["--download-only"], options, stop)
 }
 
-/// Checks data folder and warehouse, and returns the Spark that has what the options need. `examples` are the names
+/// Checks data directory and warehouse, and returns the Spark that has what the options need. `examples` are the names
 /// of the example tables.
 pub(crate) fn prepare(
     pyspark: Pyspark,
@@ -51,7 +51,7 @@ pub(crate) fn prepare(
 ) -> Result<Pyspark> {
     let data = settings.data_dir.clone();
     let has_own_metastore = !settings.has_catalog();
-    let is_new = has_own_metastore && check_data_folder(&data, &describe(options))?;
+    let is_new = has_own_metastore && check_data_directory(&data, &describe(options))?;
     if !options.has_lake() {
         return Ok(pyspark);
     }
@@ -88,12 +88,12 @@ pub(crate) fn prepare(
         for table in examples {
             ensure!(
                 !is_new || options.no_tables || !listing.contains(&format!("/{table}\n")),
-                "--warehouse {warehouse}: it already contains the table {table}, created with another data folder. \
-                 Select that folder with --data-dir, use another path in the bucket, or add --no-tables"
+                "--warehouse {warehouse}: it already contains the table {table}, created with another data directory. \
+                 Select that directory with --data-dir, use another path in the bucket, or add --no-tables"
             );
         }
     }
-    // Only now, so that a mistyped warehouse does not spoil the folder.
+    // Only now, so that a mistyped warehouse does not spoil the directory.
     if is_new {
         fs::write(data.join(MADE_WITH), describe(options))?;
     }
@@ -138,9 +138,9 @@ fn describe(options: &Options) -> String {
     all.join(" ")
 }
 
-/// Refuses a data folder that was made with other options: Spark could not read its tables, and its metastore would
-/// put new ones into the old warehouse. Returns true if the folder is new.
-fn check_data_folder(data: &Path, wanted: &str) -> Result<bool> {
+/// Refuses a data directory that was made with other options: Spark could not read its tables, and its metastore would
+/// put new ones into the old warehouse. Returns true if the directory is new.
+fn check_data_directory(data: &Path, wanted: &str) -> Result<bool> {
     let made_with = match fs::read_to_string(data.join(MADE_WITH)) {
         Ok(options) => options,
         Err(_) if data.join("catalog").exists() => String::new(),
@@ -152,7 +152,7 @@ fn check_data_folder(data: &Path, wanted: &str) -> Result<bool> {
     };
     ensure!(
         made_with == wanted,
-        "the data folder {} was made with {}, but this start uses {}. Use the same options, or select another folder \
+        "the data directory {} was made with {}, but this start uses {}. Use the same options, or select another directory \
          with --data-dir",
         data.display(),
         text(&made_with),
@@ -161,12 +161,12 @@ fn check_data_folder(data: &Path, wanted: &str) -> Result<bool> {
     Ok(false)
 }
 
-/// Makes `home` a Spark like `original`, but with folders `jars` and `conf` of its own.
+/// Makes `home` a Spark like `original`, but with directories `jars` and `conf` of its own.
 fn link_home(original: &Path, home: &Path, defaults: &str) -> io::Result<()> {
     install::remove(home)?;
     fs::create_dir_all(home.join("jars"))?;
-    for folder in ["bin", "python"] {
-        symlink(original.join(folder), home.join(folder))?;
+    for directory in ["bin", "python"] {
+        symlink(original.join(directory), home.join(directory))?;
     }
     for jar in fs::read_dir(original.join("jars"))? {
         let jar = jar?;
@@ -195,7 +195,7 @@ fn script(home: &Path, cache: &Path, options: &Options) -> Command {
 }
 
 fn run_script(home: &Path, arguments: &[&str], options: &Options, stop: &Stop) -> Result<()> {
-    let cache = install::cache_folder()?;
+    let cache = install::cache_directory()?;
     let _lock = install::lock(&cache.join("jars"))?;
     let mut command = script(home, &cache, options);
     ensure!(
@@ -231,7 +231,7 @@ fn list(home: &Path, warehouse: &str, stop: &Stop) -> Result<String> {
     let mut output = Vec::new();
     let is_listed = run(&command, &mut output, stop)?;
     let output = String::from_utf8_lossy(&output).into_owned();
-    // The metastore creates the folder.
+    // The metastore creates the directory.
     if is_listed || output.contains(&format!("`{warehouse}': No such file")) {
         return Ok(output);
     }
@@ -271,21 +271,21 @@ mod tests {
     use super::*;
     use crate::options::tests::parsed;
 
-    /// Runs the script, which must fail, on an imitated Spark. `folder` is its home, the cache and the repository.
-    fn script_error(folder: &Path, spark: &str, arguments: &[&str]) -> String {
-        let home = folder.join(spark);
+    /// Runs the script, which must fail, on an imitated Spark. `directory` is its home, the cache and the repository.
+    fn script_error(directory: &Path, spark: &str, arguments: &[&str]) -> String {
+        let home = directory.join(spark);
         fs::create_dir_all(home.join("jars")).unwrap();
         fs::write(home.join(format!("jars/spark-core_2.13-{spark}.jar")), "").unwrap();
-        let url = format!("file://{}", folder.display());
+        let url = format!("file://{}", directory.display());
         let options = parsed(&[arguments, &["--jar-repository", &url]].concat()).unwrap();
-        let output = script(&home, folder, &options).output().unwrap();
+        let output = script(&home, directory, &options).output().unwrap();
         assert!(!output.status.success());
         String::from_utf8(output.stderr).unwrap()
     }
 
     #[test]
     fn each_format_gets_the_newest_supported_spark_that_has_jars() {
-        let folder = TempDir::new().unwrap();
+        let directory = TempDir::new().unwrap();
         let versions = include_str!("../../spark-plugin/spark-versions");
         for format in [
             &[][..],
@@ -295,7 +295,7 @@ mod tests {
             let arguments = [format, &["--warehouse=s3a://b/t"]].concat();
             let rows = versions.lines().rev();
             let newest = rows.filter_map(|row| row.split(' ').nth(2)).find(|spark| {
-                script_error(folder.path(), spark, &arguments).starts_with("cannot download")
+                script_error(directory.path(), spark, &arguments).starts_with("cannot download")
             });
             assert_eq!(newest, Some(parsed(&arguments).unwrap().spark_version()));
         }
@@ -303,15 +303,15 @@ mod tests {
 
     #[test]
     fn a_jar_with_another_checksum_is_taken_neither_from_the_repository_nor_from_the_cache() {
-        let folder = TempDir::new().unwrap();
-        let error = || script_error(folder.path(), "4.1.4", &["--table-format=iceberg"]);
+        let directory = TempDir::new().unwrap();
+        let error = || script_error(directory.path(), "4.1.4", &["--table-format=iceberg"]);
         let missing = error();
         let jar = missing.strip_prefix("cannot download file://").unwrap();
         let jar = Path::new(jar.split_once(": ").unwrap().0);
         fs::create_dir_all(jar.parent().unwrap()).unwrap();
         fs::write(jar, "forged").unwrap();
         assert!(error().contains("has the SHA-256"), "{}", error());
-        let cache = folder.path().join("jars");
+        let cache = directory.path().join("jars");
         assert_eq!(fs::read_dir(&cache).unwrap().count(), 0);
         fs::rename(jar, cache.join(jar.file_name().unwrap())).unwrap();
         assert_eq!(error(), missing);
@@ -319,12 +319,12 @@ mod tests {
 
     #[test]
     fn a_spark_with_one_format_does_not_get_the_other() {
-        let folder = TempDir::new().unwrap();
-        let conf = folder.path().join("4.1.4/conf");
+        let directory = TempDir::new().unwrap();
+        let conf = directory.path().join("4.1.4/conf");
         fs::create_dir_all(&conf).unwrap();
         let line = "spark.sql.catalog.spark_catalog org.apache.iceberg.spark.SparkSessionCatalog";
         fs::write(conf.join("spark-defaults.conf"), line).unwrap();
-        let error = |format: &str| script_error(folder.path(), "4.1.4", &[format]);
+        let error = |format: &str| script_error(directory.path(), "4.1.4", &[format]);
         assert!(error("--table-format=delta").contains("has the settings of iceberg"));
         assert!(error("--table-format=iceberg").starts_with("cannot download"));
     }
@@ -339,19 +339,19 @@ mod tests {
     }
 
     #[test]
-    fn a_data_folder_keeps_its_format_and_warehouse() {
-        let folder = TempDir::new().unwrap();
+    fn a_data_directory_keeps_its_format_and_warehouse() {
+        let directory = TempDir::new().unwrap();
         let check = |arguments: &[&str]| {
-            check_data_folder(folder.path(), &describe(&parsed(arguments).unwrap()))
+            check_data_directory(directory.path(), &describe(&parsed(arguments).unwrap()))
         };
         let refusal = |arguments: &[&str]| check(arguments).unwrap_err().to_string();
         let delta = "--table-format=delta";
         assert!(check(&[delta]).unwrap());
-        fs::create_dir(folder.path().join("catalog")).unwrap();
+        fs::create_dir(directory.path().join("catalog")).unwrap();
         assert!(!check(&[]).unwrap());
         assert!(refusal(&[delta]).contains("made with neither"));
         let made_with = "--table-format delta --warehouse s3a://b/t";
-        fs::write(folder.path().join(MADE_WITH), made_with).unwrap();
+        fs::write(directory.path().join(MADE_WITH), made_with).unwrap();
         assert!(!check(&["--warehouse=s3a://b/t/", delta]).unwrap());
         for other in [&[][..], &[delta], &[delta, "--warehouse=s3a://b/u"]] {
             assert!(refusal(other).contains(made_with));
@@ -360,8 +360,8 @@ mod tests {
 
     #[test]
     fn a_new_home_has_no_jars_of_the_last_start_and_leaves_pyspark_alone() {
-        let folder = TempDir::new().unwrap();
-        let (original, home) = (folder.path().join("pyspark"), folder.path().join("home"));
+        let directory = TempDir::new().unwrap();
+        let (original, home) = (directory.path().join("pyspark"), directory.path().join("home"));
         for part in ["bin", "jars"] {
             fs::create_dir_all(original.join(part)).unwrap();
             fs::write(original.join(part).join("own"), "").unwrap();

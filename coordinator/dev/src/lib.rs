@@ -73,7 +73,7 @@ pub fn build_and_run(arguments: Vec<OsString>) -> ExitCode {
         let build = (!options.install_only).then(start_build).transpose()?;
         if options.spark_remote.is_none() {
             lake::download(&install(options, stop)?, options, stop)?;
-            install::packages(&install::cache_folder()?, options.spark_version(), stop);
+            install::packages(&install::cache_directory()?, options.spark_version(), stop);
         }
         let Some(build) = build else {
             return Ok(());
@@ -116,9 +116,9 @@ fn start(
     }
 }
 
-/// Installs pyspark if necessary. Prints pyspark's folder if the user has asked only for the installation.
+/// Installs pyspark if necessary. Prints pyspark's directory if the user has asked only for the installation.
 fn install(options: &Options, stop: &Stop) -> Result<Pyspark> {
-    let cache = install::cache_folder()?;
+    let cache = install::cache_directory()?;
     machine::check(!options.install_only, &cache, options.spark_version())?;
     let pyspark = install::pyspark(&cache, options.spark_version(), stop)?;
     if options.install_only {
@@ -131,7 +131,7 @@ fn run(options: &Options, stop: &Stop) -> Result<()> {
     if options.spark_remote.is_some() {
         return start_all(None, options, stop);
     }
-    let (pyspark, cache) = (install(options, stop)?, install::cache_folder()?);
+    let (pyspark, cache) = (install(options, stop)?, install::cache_directory()?);
     if options.install_only {
         install::packages(&cache, options.spark_version(), stop);
         return lake::download(&pyspark, options, stop);
@@ -221,12 +221,12 @@ fn start_spark(
     Ok((backend, metastore))
 }
 
-/// Path of the lock file of a data folder. The watchdogs of all programs that use the folder share the lock.
+/// Path of the lock file of a data directory. The watchdogs of all programs that use the directory share the lock.
 pub(crate) fn lock_file(data: &Path) -> PathBuf {
     data.join("dev.lock")
 }
 
-/// Locks the data folder against a second `libra dev`, as long as the returned file is open. If the last `libra dev`
+/// Locks the data directory against a second `libra dev`, as long as the returned file is open. If the last `libra dev`
 /// was killed, waits until its processes have ended, because they still use their ports.
 fn lock(data: &Path, stop: &Stop) -> Result<File> {
     std::fs::create_dir_all(data).with_context(|| format!("cannot create {}", data.display()))?;
@@ -241,7 +241,7 @@ fn lock(data: &Path, stop: &Stop) -> Result<File> {
         let is_running = command.is_ok_and(|command| command.contains("\0dev\0"));
         ensure!(
             !is_running && Instant::now() < deadline,
-            "another `libra dev` (process {other}) uses {}; stop it, or select another folder with --data-dir",
+            "another `libra dev` (process {other}) uses {}; stop it, or select another directory with --data-dir",
             data.display()
         );
         if !is_reported {

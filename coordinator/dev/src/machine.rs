@@ -62,8 +62,8 @@ fn java_version(text: &str) -> Option<u32> {
     }
 }
 
-/// A Python program that prints the reasons why pyspark cannot be installed in a folder. The program prints nothing if
-/// the installation is possible. The folder need not exist yet.
+/// A Python program that prints the reasons why pyspark cannot be installed in a directory. The program prints nothing if
+/// the installation is possible. The directory need not exist yet.
 const PYTHON_PROBE: &str = "\
 import pathlib, shutil, sys
 cache = pathlib.Path(sys.argv[1]).absolute()
@@ -75,7 +75,7 @@ try:
 except ImportError:
     print('Python with venv and pip: install python3-venv.')
 if free < int(sys.argv[2]) and not (cache / sys.argv[3]).is_dir():
-    print('Disk space: %.1f GB are free in %s, 3 GB are needed. LIBRA_CACHE_DIR selects another folder.' % (free / 1e9, cache))
+    print('Disk space: %.1f GB are free in %s, 3 GB are needed. LIBRA_CACHE_DIR selects another directory.' % (free / 1e9, cache))
 ";
 
 fn python(cache: &Path, spark: &str) -> Result<(), String> {

@@ -30,14 +30,14 @@ impl Metastore {
         settings: &Settings,
         ports: &mut Ports,
     ) -> Result<Self> {
-        let folder = settings.data_dir.join("catalog");
-        let local = folder.join("warehouse");
+        let directory = settings.data_dir.join("catalog");
+        let local = directory.join("warehouse");
         fs::create_dir_all(&local)
-            .with_context(|| format!("cannot write to {}", folder.display()))?;
+            .with_context(|| format!("cannot write to {}", directory.display()))?;
         let warehouse = options.warehouse.clone();
         let warehouse = warehouse.unwrap_or_else(|| local.display().to_string());
         let port = ports.take(DEFAULT_PORT, "the metastore");
-        let log = folder.join("metastore.log");
+        let log = directory.join("metastore.log");
         fs::File::create(&log)?;
         if plugin.is_none() {
             say(&format!(
@@ -45,7 +45,7 @@ impl Metastore {
                  authentication. Block remote access to port {port}, or install a JDK to build the plug-in"
             ));
         }
-        let command = pyspark.metastore(&folder, port, &warehouse, plugin);
+        let command = pyspark.metastore(&directory, port, &warehouse, plugin);
         Ok(Self {
             server: Server::start("the metastore", command, port, log, &settings.data_dir)?,
             port,
@@ -53,7 +53,7 @@ impl Metastore {
         })
     }
 
-    /// The address of the metastore and the folder of its tables, for [`Settings::use_catalog`].
+    /// The address of the metastore and the directory of its tables, for [`Settings::use_catalog`].
     pub(crate) fn catalog(&self) -> (String, String) {
         let address = format!("thrift://127.0.0.1:{}", self.port);
         (address, self.warehouse.clone())

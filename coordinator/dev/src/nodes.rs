@@ -57,12 +57,12 @@ impl Nodes {
     ) -> Result<Self> {
         let data = &settings.data_dir;
         let count = options.nodes.get();
-        // Clusters of different sizes have different folders.
-        let folder = match count {
+        // Clusters of different sizes have different directories.
+        let directory = match count {
             1 => data.clone(),
             count => data.join(format!("{count}-nodes")),
         };
-        let ports = select_ports(&folder, count, settings, ports)?;
+        let ports = select_ports(&directory, count, settings, ports)?;
         let mut all = Vec::new();
         for (id, own) in (1..).zip(&ports) {
             let mut command = Command::new(libra);
@@ -78,8 +78,8 @@ impl Nodes {
                 set(key, format!("127.0.0.1:{port}"));
             }
             let data_dir = match count {
-                1 => folder.clone(),
-                _ => folder.join(format!("node-{id}")),
+                1 => directory.clone(),
+                _ => directory.join(format!("node-{id}")),
             };
             if count > 1 {
                 set("libra.node.id", id.to_string());
@@ -185,13 +185,13 @@ fn print_output(id: u8, count: u8, process: &mut Watched) {
 /// ports by configuration key. Coordinators know each other by their gRPC ports, so a cluster keeps the gRPC ports of
 /// its first start.
 fn select_ports(
-    folder: &Path,
+    directory: &Path,
     count: u8,
     settings: &Settings,
     ports: &mut Ports,
 ) -> Result<Vec<BTreeMap<String, u16>>> {
-    fs::create_dir_all(folder)?;
-    let file = folder.join("ports");
+    fs::create_dir_all(directory)?;
+    let file = directory.join("ports");
     let text = fs::read_to_string(&file).unwrap_or_default();
     let last = text.lines().filter_map(|line| line.parse().ok());
     let last: Vec<u16> = last.filter(|_| count > 1).collect();
@@ -199,8 +199,8 @@ fn select_ports(
         ensure!(
             ports.take_exactly(*port),
             "port {port} is taken, and node {id} in {} must keep its port from the previous run; free the port, or \
-             select another folder with --data-dir",
-            folder.display()
+             select another directory with --data-dir",
+            directory.display()
         );
     }
     let mut nodes = Vec::new();

@@ -26,7 +26,7 @@ Options:
       --jar-repository <URL> Maven repository for the jars of --table-format and --warehouse [default: Maven Central]
       --config <FILE>        Configuration file [default: ./application.yml, if it exists]
       --set <KEY=VALUE>      Sets one key of the configuration; can be repeated
-      --data-dir <FOLDER>    Folder for the registry, results and Spark's files [default: ./data]
+      --data-dir <DIRECTORY>    Directory for the registry, results and Spark's files [default: ./data]
       --spark-port <PORT>    Port of Spark Connect [default: 15002]
       --spark-remote <URL>   Uses this Spark Connect server (sc://host:port) instead of starting one
       --no-tables            Does not create the example tables `mydata` and `large_table`
@@ -130,10 +130,10 @@ pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Par
                 own_settings.push(format!("libra.session.mode={mode}").into());
             }
             Arg::Long("data-dir") => {
-                // The path is relative to the current folder, not to the configuration file.
-                let folder = std::path::absolute(parser.value()?).context("--data-dir")?;
+                // The path is relative to the current directory, not to the configuration file.
+                let directory = std::path::absolute(parser.value()?).context("--data-dir")?;
                 let mut setting = OsString::from("libra.node.data-dir=");
-                setting.push(folder);
+                setting.push(directory);
                 own_settings.push(setting);
             }
             Arg::Long("table-format") => {
@@ -203,8 +203,8 @@ fn warehouse(url: &str) -> Result<String> {
         !url.contains('@'),
         "--warehouse: the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     );
-    let folder = url.trim_end_matches('/');
-    let path = folder.strip_prefix("s3a://").unwrap_or_default();
+    let directory = url.trim_end_matches('/');
+    let path = directory.strip_prefix("s3a://").unwrap_or_default();
     ensure!(
         path.contains('/') && path.split('/').all(|name| !["", ".", ".."].contains(&name)),
         "--warehouse {url}: expected s3a://bucket/path"
@@ -215,7 +215,7 @@ fn warehouse(url: &str) -> Result<String> {
             .all(|c| c.is_ascii_alphanumeric() || "/._-=".contains(c)),
         "--warehouse {url}: the bucket and path may contain only a-z, A-Z, 0-9 and ._-="
     );
-    Ok(folder.to_owned())
+    Ok(directory.to_owned())
 }
 
 fn repository(url: String) -> Result<String> {

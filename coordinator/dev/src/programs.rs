@@ -35,18 +35,18 @@ pub type Conf = BTreeMap<String, String>;
 pub struct Pyspark {
     /// The interpreter for Python functions.
     pub python: PathBuf,
-    /// The folder to which `SPARK_HOME` must be set.
+    /// The directory to which `SPARK_HOME` must be set.
     pub home: PathBuf,
     /// The Java with the class archive; `None` = the machine's own.
     pub java_home: Option<PathBuf>,
 }
 
 impl Pyspark {
-    /// Returns a command that runs a script of Spark in `folder`, without the settings of any other Spark.
-    fn command(&self, script: &str, folder: &Path) -> Command {
+    /// Returns a command that runs a script of Spark in `directory`, without the settings of any other Spark.
+    fn command(&self, script: &str, directory: &Path) -> Command {
         let mut command = Command::new(self.home.join("bin").join(script));
         command
-            .current_dir(folder)
+            .current_dir(directory)
             .env("SPARK_HOME", &self.home)
             .envs(self.java_variable())
             .env("SPARK_LOCAL_IP", "127.0.0.1")
@@ -62,21 +62,21 @@ impl Pyspark {
         Some(("JAVA_HOME", self.java_home.as_ref()?.display().to_string()))
     }
 
-    /// Writes `conf` to a file in `folder`, and returns the command that runs the server with this main class there.
+    /// Writes `conf` to a file in `directory`, and returns the command that runs the server with this main class there.
     /// The server reads `spark-defaults.conf` too if `loads_defaults` is true.
     ///
     /// # Errors
     /// If the file cannot be written.
     pub fn server(
         &self,
-        folder: &Path,
+        directory: &Path,
         class: &str,
         conf: &Conf,
         loads_defaults: bool,
     ) -> Result<Command> {
-        let file = folder.join("spark.conf");
+        let file = directory.join("spark.conf");
         write_conf(&file, conf).with_context(|| format!("cannot write {}", file.display()))?;
-        let mut command = self.command("spark-submit", folder);
+        let mut command = self.command("spark-submit", directory);
         command
             .args(loads_defaults.then_some("--load-spark-defaults"))
             .arg("--properties-file")
@@ -85,16 +85,16 @@ impl Pyspark {
         Ok(command)
     }
 
-    /// The command for a Hive metastore with its database in `folder`. `class_path` must contain Libra's plug-in.
+    /// The command for a Hive metastore with its database in `directory`. `class_path` must contain Libra's plug-in.
     /// Without it, the metastore listens on all addresses.
     pub fn metastore(
         &self,
-        folder: &Path,
+        directory: &Path,
         port: u16,
         warehouse: &str,
         class_path: Option<&Path>,
     ) -> Command {
-        let mut command = self.command("spark-class", folder);
+        let mut command = self.command("spark-class", directory);
         if let Some(class_path) = class_path {
             let options = std::env::var("JDK_JAVA_OPTIONS").unwrap_or_default();
             let options = format!("{options} --add-opens=java.base/java.net=ALL-UNNAMED");
@@ -106,15 +106,15 @@ impl Pyspark {
             command.arg(METASTORE_CLASS);
         }
         command.args(["-p", &port.to_string()]);
-        for (key, value) in metastore_settings(folder, warehouse) {
+        for (key, value) in metastore_settings(directory, warehouse) {
             command.arg("--hiveconf").arg(format!("{key}={value}"));
         }
         command
     }
 
     /// The command for the master of a Standalone cluster.
-    pub fn master(&self, folder: &Path, port: u16, ui_port: u16, submission_port: u16) -> Command {
-        let mut command = self.daemon(MASTER_CLASS, folder, port, ui_port);
+    pub fn master(&self, directory: &Path, port: u16, ui_port: u16, submission_port: u16) -> Command {
+        let mut command = self.daemon(MASTER_CLASS, directory, port, ui_port);
         let option = format!("-D{SUBMISSION_PORT_KEY}={submission_port}");
         command.env("SPARK_MASTER_OPTS", option);
         command
@@ -123,24 +123,24 @@ impl Pyspark {
     /// The command for a worker of the master at the URL `master`. `port` = 0 selects any free port.
     pub fn worker(
         &self,
-        folder: &Path,
+        directory: &Path,
         port: u16,
         master: &str,
         cores: u32,
         memory_mib: u64,
     ) -> Command {
-        let mut command = self.daemon(WORKER_CLASS, folder, port, 0);
+        let mut command = self.daemon(WORKER_CLASS, directory, port, 0);
         command
             .args(["--cores", &cores.to_string()])
             .args(["--memory", &format!("{memory_mib}m")])
             .arg("--work-dir")
-            .arg(folder.join("work"))
+            .arg(directory.join("work"))
             .arg(master);
         command
     }
 
-    fn daemon(&self, class: &str, folder: &Path, port: u16, ui_port: u16) -> Command {
-        let mut command = self.command("spark-class", folder);
+    fn daemon(&self, class: &str, directory: &Path, port: u16, ui_port: u16) -> Command {
+        let mut command = self.command("spark-class", directory);
         command
             .args([class, "--host", "127.0.0.1", "--port", &port.to_string()])
             .args(["--webui-port", &ui_port.to_string()]);
@@ -148,10 +148,10 @@ impl Pyspark {
     }
 }
 
-/// Settings of the metastore. It keeps the list of tables in a Derby database in `folder`, and the data of the tables
+/// Settings of the metastore. It keeps the list of tables in a Derby database in `directory`, and the data of the tables
 /// in `warehouse`.
-fn metastore_settings(folder: &Path, warehouse: &str) -> [(&'static str, String); 6] {
-    let database = folder.join("metastore_db").display().to_string();
+fn metastore_settings(directory: &Path, warehouse: &str) -> [(&'static str, String); 6] {
+    let database = directory.join("metastore_db").display().to_string();
     [
         (
             "javax.jdo.option.ConnectionURL",
@@ -178,16 +178,16 @@ pub fn catalog_conf(metastore: String, warehouse: String) -> [(String, String); 
     .map(|(key, value)| (key.to_owned(), value))
 }
 
-/// The settings of a Spark Connect server with its files in `folder`. `plugin` is the jar of Libra's plug-in. `given`
+/// The settings of a Spark Connect server with its files in `directory`. `plugin` is the jar of Libra's plug-in. `given`
 /// overrides the defaults, but not the addresses and ports.
 pub fn server_conf(
-    folder: &Path,
+    directory: &Path,
     port: u16,
     ui_port: u16,
     plugin: Option<&Path>,
     given: Conf,
 ) -> Conf {
-    let path = |name: &str| folder.join(name).display().to_string();
+    let path = |name: &str| directory.join(name).display().to_string();
     let defaults = [
         ("spark.sql.warehouse.dir", path("warehouse")),
         ("spark.local.dir", path("local")),
@@ -263,8 +263,8 @@ mod tests {
 
     #[test]
     fn the_settings_file_is_escaped_and_private() {
-        let folder = tempfile::TempDir::new().unwrap();
-        let file = folder.path().join("spark.conf");
+        let directory = tempfile::TempDir::new().unwrap();
+        let file = directory.path().join("spark.conf");
         let conf = Conf::from([("spark.a b".to_owned(), "C:\\x = 1\ny".to_owned())]);
         write_conf(&file, &conf).unwrap();
         assert_eq!(

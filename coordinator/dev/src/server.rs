@@ -47,7 +47,7 @@ enum State {
 }
 
 impl Server {
-    /// Starts the server without waiting until it answers. Its output is appended to `log`. `data` is the data folder.
+    /// Starts the server without waiting until it answers. Its output is appended to `log`. `data` is the data directory.
     pub(crate) fn start(
         name: &'static str,
         command: Command,
@@ -153,8 +153,8 @@ mod tests {
     #[test]
     fn a_server_whose_port_is_taken_after_its_selection_starts_on_another_port() {
         const LISTEN: &str = "import signal, socket, sys; s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); signal.pause()";
-        let folder = tempfile::TempDir::new().unwrap();
-        std::fs::write(lock_file(folder.path()), "").unwrap();
+        let directory = tempfile::TempDir::new().unwrap();
+        std::fs::write(lock_file(directory.path()), "").unwrap();
         let (wanted, mut other_program) = (Ports::default().take(0, "it"), None);
         let server = Ports::default().start_servers(|ports| {
             let port = ports.take(wanted, "it");
@@ -165,8 +165,8 @@ mod tests {
                 "it",
                 command,
                 port,
-                folder.path().join("log"),
-                folder.path(),
+                directory.path().join("log"),
+                directory.path(),
             )?;
             server.until_ready(&Stop(Default::default()), |server| Ok(server.listens()))?;
             Ok(server)
@@ -179,12 +179,12 @@ mod tests {
 
     #[test]
     fn a_server_that_ends_starts_again_after_longer_and_longer_pauses() {
-        let folder = tempfile::TempDir::new().unwrap();
-        std::fs::write(lock_file(folder.path()), "").unwrap();
+        let directory = tempfile::TempDir::new().unwrap();
+        std::fs::write(lock_file(directory.path()), "").unwrap();
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "echo started"]);
-        let (log, began) = (folder.path().join("log"), Instant::now());
-        let mut server = Server::start("it", command, 0, log.clone(), folder.path()).unwrap();
+        let (log, began) = (directory.path().join("log"), Instant::now());
+        let mut server = Server::start("it", command, 0, log.clone(), directory.path()).unwrap();
         while tail(&log, 3).matches("started").count() < 3 {
             assert!(began.elapsed() < Duration::from_secs(60));
             server.keep_running().unwrap();

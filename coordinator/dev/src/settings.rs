@@ -97,7 +97,7 @@ impl Settings {
         !self.catalog.is_empty() || conf.any(|(key, _)| KEYS.contains(&key.as_str()))
     }
 
-    /// Lets Spark use a metastore at this address, with its tables in this folder.
+    /// Lets Spark use a metastore at this address, with its tables in this directory.
     pub(crate) fn use_catalog(&mut self, (metastore, warehouse): (String, String)) {
         self.catalog = crate::programs::catalog_conf(metastore, warehouse).into();
         self.has_own_catalog = true;

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 
-use crate::install::{cache_folder, remove};
+use crate::install::{cache_directory, remove};
 use crate::options::Options;
 use crate::ports::Ports;
 use crate::programs::{CONNECT_CLASS, CONNECT_STARTED, Conf, Pyspark, server_conf};
@@ -34,8 +34,8 @@ pub(crate) fn build_plugin(pyspark: &Pyspark) -> Option<PathBuf> {
     if let Some(jar) = libra_spark_plugin::shipped(&pyspark.home) {
         return Some(jar);
     }
-    let folder = cache_folder().ok()?.join("spark-plugin");
-    match libra_spark_plugin::build(&pyspark.home, &folder) {
+    let directory = cache_directory().ok()?.join("spark-plugin");
+    match libra_spark_plugin::build(&pyspark.home, &directory) {
         Ok(jar) => Some(jar),
         Err(error) => {
             say(&format!(
@@ -58,12 +58,12 @@ impl Spark {
         stop: &Stop,
     ) -> Result<Self> {
         let began = Instant::now();
-        let folder = settings.data_dir.join("spark");
-        let (port, ui_port) = choose_ports(&folder, options, ports)?;
-        let conf = conf(settings, &folder, port, ui_port, plugin);
+        let directory = settings.data_dir.join("spark");
+        let (port, ui_port) = choose_ports(&directory, options, ports)?;
+        let conf = conf(settings, &directory, port, ui_port, plugin);
         let log =
-            prepare(&folder).with_context(|| format!("cannot write to {}", folder.display()))?;
-        let command = pyspark.server(&folder, CONNECT_CLASS, &conf, options.has_lake())?;
+            prepare(&directory).with_context(|| format!("cannot write to {}", directory.display()))?;
+        let command = pyspark.server(&directory, CONNECT_CLASS, &conf, options.has_lake())?;
         say("starting Spark Connect");
         let mut spark = Self {
             server: Server::start("Spark", command, port, log, &settings.data_dir)?,
@@ -100,14 +100,14 @@ impl Spark {
 
 /// Selects the ports of the server and of its web UI. Prefers the server's port of the last start, because existing
 /// sessions refer to this port.
-fn choose_ports(folder: &Path, options: &Options, ports: &mut Ports) -> Result<(u16, u16)> {
-    let file = folder.join("port");
+fn choose_ports(directory: &Path, options: &Options, ports: &mut Ports) -> Result<(u16, u16)> {
+    let file = directory.join("port");
     let last = fs::read_to_string(&file)
         .ok()
         .and_then(|port| port.trim().parse().ok());
     let wanted = options.spark_port.or(last).unwrap_or(DEFAULT_PORT);
     let port = ports.take(wanted, "Spark Connect");
-    fs::create_dir_all(folder)?;
+    fs::create_dir_all(directory)?;
     fs::write(file, port.to_string())?;
     Ok((port, ports.take(UI_PORT, "Spark's UI")))
 }
@@ -115,14 +115,14 @@ fn choose_ports(folder: &Path, options: &Options, ports: &mut Ports) -> Result<(
 const DEFAULT_PORT: u16 = 15_002;
 
 /// Removes the data of the last start. Returns the path of the empty log.
-fn prepare(folder: &Path) -> std::io::Result<PathBuf> {
-    // The tables are in the folder of the metastore. The folders that are removed here are left from a catalog
+fn prepare(directory: &Path) -> std::io::Result<PathBuf> {
+    // The tables are in the directory of the metastore. The directories that are removed here are left from a catalog
     // in memory.
     for old in ["warehouse", "local", "artifacts", "metastore_db"] {
-        remove(&folder.join(old))?;
+        remove(&directory.join(old))?;
     }
-    fs::create_dir_all(folder.join("local"))?;
-    let log = folder.join("server.log");
+    fs::create_dir_all(directory.join("local"))?;
+    let log = directory.join("server.log");
     fs::File::create(&log)?;
     Ok(log)
 }
@@ -130,7 +130,7 @@ fn prepare(folder: &Path) -> std::io::Result<PathBuf> {
 /// The server's configuration. The user's settings override the defaults.
 fn conf(
     settings: &Settings,
-    folder: &Path,
+    directory: &Path,
     port: u16,
     ui_port: u16,
     plugin: Option<&Path>,
@@ -158,7 +158,7 @@ fn conf(
         conf.entry("spark.default.parallelism".to_owned())
             .or_insert_with(|| cores.to_string());
     }
-    server_conf(folder, port, ui_port, plugin, conf)
+    server_conf(directory, port, ui_port, plugin, conf)
 }
 
 #[cfg(test)]
@@ -214,10 +214,10 @@ mod tests {
 
     #[test]
     fn each_start_begins_with_an_empty_warehouse() {
-        let folder = tempfile::TempDir::new().unwrap();
-        let table = folder.path().join("warehouse/mydata");
+        let directory = tempfile::TempDir::new().unwrap();
+        let table = directory.path().join("warehouse/mydata");
         fs::create_dir_all(&table).unwrap();
-        prepare(folder.path()).unwrap();
+        prepare(directory.path()).unwrap();
         assert!(!table.exists());
     }
 }

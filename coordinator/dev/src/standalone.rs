@@ -40,11 +40,11 @@ impl Standalone {
         ports: &mut Ports,
         stop: &Stop,
     ) -> Result<Self> {
-        let folder = settings.data_dir.join("standalone");
+        let directory = settings.data_dir.join("standalone");
         // The servers of the last start are gone, so their files are useless.
-        remove(&folder)?;
-        fs::create_dir_all(&folder)
-            .with_context(|| format!("cannot write to {}", folder.display()))?;
+        remove(&directory)?;
+        fs::create_dir_all(&directory)
+            .with_context(|| format!("cannot write to {}", directory.display()))?;
         let port = ports.take(MASTER_PORT, "Spark's master");
         let ui_port = ports.take(UI_PORT, "the master's web page");
         let submission_port = ports.take(SUBMISSION_PORT, "the master's submission server");
@@ -52,12 +52,12 @@ impl Standalone {
         let worker_port = ports.take(0, "Spark's worker");
         let url = format!("spark://127.0.0.1:{port}");
         let start = |name, command, port, log: &str| {
-            Server::start(name, command, port, folder.join(log), &settings.data_dir)
+            Server::start(name, command, port, directory.join(log), &settings.data_dir)
         };
         say("starting a Standalone cluster of Spark");
-        let master = pyspark.master(&folder, port, ui_port, submission_port);
+        let master = pyspark.master(&directory, port, ui_port, submission_port);
         let mut master = start("Spark's master", master, port, "master.log")?;
-        let worker = pyspark.worker(&folder, worker_port, &url, CORES, memory);
+        let worker = pyspark.worker(&directory, worker_port, &url, CORES, memory);
         let mut worker = start("Spark's worker", worker, worker_port, "worker.log")?;
         worker.until_ready(stop, |_| master.check().map(|()| has_worker(ui_port)))?;
         let mut variables = drivers::variables(pyspark, settings, driver_conf(submission_port));

@@ -61,8 +61,8 @@ pub(crate) fn start(
             None => watchdog.env_remove(name),
         };
     }
-    if let Some(folder) = command.get_current_dir() {
-        watchdog.current_dir(folder);
+    if let Some(directory) = command.get_current_dir() {
+        watchdog.current_dir(directory);
     }
     let mut watchdog = watchdog.spawn().context("cannot start python3")?;
     let pipe = watchdog.stdin.take();
@@ -162,13 +162,13 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(20);
 
-    fn shell(folder: &TempDir, script: &str) -> Watched {
+    fn shell(directory: &TempDir, script: &str) -> Watched {
         let mut command = Command::new("/bin/sh");
         command.arg("-c").arg(script);
         start(
             &command,
             Duration::from_secs(1),
-            Some(&folder.path().join("log")),
+            Some(&directory.path().join("log")),
             None,
         )
         .unwrap()
@@ -197,28 +197,28 @@ mod tests {
 
     #[test]
     fn output_and_status_come_through() {
-        let folder = TempDir::new().unwrap();
-        let mut watched = shell(&folder, "echo out; echo err >&2; exit 7");
+        let directory = TempDir::new().unwrap();
+        let mut watched = shell(&directory, "echo out; echo err >&2; exit 7");
         let mut status = None;
         until("the program ends", || {
             status = watched.exit_status().unwrap();
             status.is_some()
         });
         assert_eq!(status.unwrap().code(), Some(7));
-        assert_eq!(tail(&folder.path().join("log"), 5), "\n  out\n  err");
-        assert_eq!(tail(&folder.path().join("log"), 1), "\n  err");
+        assert_eq!(tail(&directory.path().join("log"), 5), "\n  out\n  err");
+        assert_eq!(tail(&directory.path().join("log"), 1), "\n  err");
     }
 
     #[test]
     fn the_whole_process_group_ends_with_the_starter() {
-        let folder = TempDir::new().unwrap();
-        let pids = folder.path().join("pids");
+        let directory = TempDir::new().unwrap();
+        let pids = directory.path().join("pids");
         // Starts a child process that ignores SIGTERM, and a grandchild.
         let script = format!(
             "trap '' TERM; sleep 600 & echo $! > {0}.new; echo $$ >> {0}.new; mv {0}.new {0}; wait; wait; sleep 600",
             pids.display()
         );
-        let watched = shell(&folder, &script);
+        let watched = shell(&directory, &script);
         until("the program starts", || pids.exists());
         let pids = std::fs::read_to_string(&pids).unwrap();
         assert!(pids.lines().all(is_alive));

@@ -62,19 +62,19 @@ pub enum Service<'a> {
 }
 
 impl ServiceKeys {
-    /// All keys in a keytab, as the file is now. `folder` is for a temporary file.
+    /// All keys in a keytab, as the file is now. `directory` is for a temporary file.
     ///
     /// # Errors
     /// If the library or the keytab is missing.
-    pub fn open(keytab: &Path, folder: &Path) -> Result<Self, Error> {
-        let replay_cache = EmptyCache::new(folder)?;
+    pub fn open(keytab: &Path, directory: &Path) -> Result<Self, Error> {
+        let replay_cache = EmptyCache::new(directory)?;
         Ok(Self {
             credential: Self::acquire(keytab, &replay_cache.path())?,
             replay_cache,
         })
     }
 
-    /// Checks what [`Self::open`] needs, but for the folder.
+    /// Checks what [`Self::open`] needs, but for the directory.
     ///
     /// # Errors
     /// If the library is missing or too old, or the keytab is missing.

@@ -24,9 +24,9 @@ const TAG_BYTES: usize = 12;
 pub(crate) struct EmptyCache(File);
 
 impl EmptyCache {
-    pub(crate) fn new(folder: &Path) -> Result<Self, Error> {
-        let failed = |error| Error::new(Cause::Other, format!("{}: {error}", folder.display()));
-        tempfile::tempfile_in(folder).map(Self).map_err(failed)
+    pub(crate) fn new(directory: &Path) -> Result<Self, Error> {
+        let failed = |error| Error::new(Cause::Other, format!("{}: {error}", directory.display()));
+        tempfile::tempfile_in(directory).map(Self).map_err(failed)
     }
 
     pub(crate) fn path(&self) -> PathBuf {

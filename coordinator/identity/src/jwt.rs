@@ -287,8 +287,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_key_that_was_withdrawn_counts_no_more() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("keys.json");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("keys.json");
         let secret = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).unwrap();
         let pair = Ed25519KeyPair::from_pkcs8(secret.as_ref()).unwrap();
         let public = BASE64_URL_SAFE_NO_PAD.encode(pair.public_key());

@@ -51,12 +51,12 @@ pub(crate) struct Host {
     pub(crate) program: Program,
     /// The id of this machine and of its present boot.
     pub(crate) machine: Machine,
-    /// The parent of the folders of batches' drivers. Each driver deletes its own folder when it ends.
-    pub(crate) batch_folder: PathBuf,
+    /// The parent of the directories of batches' drivers. Each driver deletes its own directory when it ends.
+    pub(crate) batch_directory: PathBuf,
     /// `None` unless drivers run as their users.
     pub(crate) issuer: Option<TokenIssuer>,
-    /// The folder with the plug-in's jar, and with the settings and logs of servers.
-    folder: PathBuf,
+    /// The directory with the plug-in's jar, and with the settings and logs of servers.
+    directory: PathBuf,
     /// The file with the CAs that drivers must trust; `None` if Java's default CAs are enough.
     certificates: Option<PathBuf>,
     plugin: OnceCell<PathBuf>,
@@ -90,8 +90,8 @@ impl Host {
             program,
             issuer,
             machine: Machine::of_node(config),
-            batch_folder: config.node.data_dir.join("drivers"),
-            folder: libra_service::plugin::folder(config),
+            batch_directory: config.node.data_dir.join("drivers"),
+            directory: libra_service::plugin::directory(config),
             // If nodes have a separate certificate, the certificate of the REST port is from a public CA.
             certificates: tls
                 .node_ca
@@ -149,7 +149,7 @@ impl Host {
     }
 
     async fn jar(&self) -> Result<String, String> {
-        let build = || plugin_jar(&self.folder, &self.launch.spark_home);
+        let build = || plugin_jar(&self.directory, &self.launch.spark_home);
         Ok(match (&self.launch.jar, self.launch.manager()) {
             (Some(jar), _) if jar.starts_with('/') => file_url(Path::new(jar)),
             (Some(jar), _) => jar.clone(),
@@ -158,8 +158,8 @@ impl Host {
         })
     }
 
-    /// The folder with the configuration files of this machine's Spark.
-    pub(crate) fn conf_folder(&self) -> PathBuf {
+    /// The directory with the configuration files of this machine's Spark.
+    pub(crate) fn conf_directory(&self) -> PathBuf {
         let named = std::env::var_os("SPARK_CONF_DIR");
         named.map_or_else(|| self.launch.spark_home.join("conf"), PathBuf::from)
     }
@@ -167,7 +167,7 @@ impl Host {
     /// Returns the settings of a server with those that `spark-submit` would add. The error says why only
     /// `spark-submit` can do that.
     pub(crate) fn complete_conf(&self, driver: &Driver) -> Result<Conf, String> {
-        let file = self.conf_folder().join("spark-defaults.conf");
+        let file = self.conf_directory().join("spark-defaults.conf");
         let conf = settings::parse(&fs::read_to_string(&file).unwrap_or_default());
         let mut conf = conf.ok_or_else(|| format!("{} has a backslash", file.display()))?;
         conf.extend(driver.spec.conf.clone());
@@ -185,7 +185,7 @@ impl Host {
     /// driver. In deploy mode `cluster`, it only reports the driver's state, and ends when nobody asks for that.
     pub(crate) fn start_spark_submit(&self, driver: &Driver) -> io::Result<u32> {
         let id = &driver.spec.id;
-        fs::create_dir_all(&self.folder)?;
+        fs::create_dir_all(&self.directory)?;
         let settings = self.file(id, "conf");
         new_private_file(&settings)?.write_all(properties(&driver.spec.conf).as_bytes())?;
         let output = new_private_file(&self.file(id, "log"))?;
@@ -259,7 +259,7 @@ impl Host {
     }
 
     fn file(&self, id: &str, ending: &str) -> PathBuf {
-        self.folder.join(format!("{id}.{ending}"))
+        self.directory.join(format!("{id}.{ending}"))
     }
 
     /// See [`crate::Launcher::maintain`].
@@ -276,7 +276,7 @@ impl Host {
                 .retain(|_, (_, asked_at)| asked_at.elapsed() < CLEAN_UP_INTERVAL);
             let host = Arc::clone(self);
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || host.clean_up()).await {
-                tracing::warn!(%error, folder = %self.folder.display(), "cannot delete old files of launched Spark \
+                tracing::warn!(%error, directory = %self.directory.display(), "cannot delete old files of launched Spark \
                     servers");
             }
             sleep(CLEAN_UP_INTERVAL).await;
@@ -285,7 +285,7 @@ impl Host {
 
     /// Empties long logs, and deletes the files of ended processes. This includes launches before the node's restart.
     fn clean_up(&self) -> io::Result<()> {
-        for log in entries(&self.folder) {
+        for log in entries(&self.directory) {
             let name = log.file_name().unwrap_or_default().to_string_lossy();
             let (Some(id), Ok(metadata)) = (name.strip_suffix(".log"), log.metadata()) else {
                 continue;
@@ -313,7 +313,7 @@ fn submit_error(failure: Failure) -> SubmitError {
     }
 }
 
-/// Whether the process with this folder in `/proc` runs, and has this argument.
+/// Whether the process with this directory in `/proc` runs, and has this argument.
 pub(crate) fn has_argument(process: &Path, argument: &str) -> bool {
     let command = fs::read(process.join("cmdline")).unwrap_or_default();
     command
@@ -329,9 +329,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_driver_from_before_a_restart_has_a_short_log_and_can_be_killed() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let mut config = Config::default();
-        config.node.data_dir = folder.path().to_owned();
+        config.node.data_dir = directory.path().to_owned();
         let host = Host::new(&config, &config.spark.launch, Program::Server, None);
         let id = uuid::Uuid::new_v4().to_string();
         let mut command = command(&host.launch, "echo; read -r _");
@@ -342,12 +342,12 @@ mod tests {
         let mut driver = command.spawn().unwrap();
         let _input = driver.stdin.take();
         driver.stdout.take().unwrap().read_u8().await.unwrap();
-        fs::create_dir_all(&host.folder).unwrap();
+        fs::create_dir_all(&host.directory).unwrap();
         let [log, _] = ["log", "conf"].map(|it| File::create(host.file(&id, it)).unwrap());
         let files_after_clean_up = || {
             log.set_modified(std::time::UNIX_EPOCH).unwrap();
             host.clean_up().unwrap();
-            entries(&host.folder).count()
+            entries(&host.directory).count()
         };
         log.set_len(MAX_LOG + 1).unwrap();
         assert_eq!(files_after_clean_up(), 2);

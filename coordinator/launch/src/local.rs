@@ -33,7 +33,7 @@ pub(super) struct Local {
 impl Local {
     pub(super) fn new(host: Arc<Host>) -> Self {
         if host.program == Program::Batch {
-            remove_leftovers(&host.batch_folder);
+            remove_leftovers(&host.batch_directory);
         }
         Self { host }
     }
@@ -56,11 +56,11 @@ impl Local {
     }
 
     fn start_batch(&self, driver: &Driver) -> io::Result<u32> {
-        fs::create_dir_all(&self.host.batch_folder)?;
-        // A repeated submission gets another folder.
+        fs::create_dir_all(&self.host.batch_directory)?;
+        // A repeated submission gets another directory.
         let name = format!("{}.{}.", driver.spec.id, driver.spec.attempt);
-        let folder = tempfile::TempDir::with_prefix_in(name, &self.host.batch_folder)?.keep();
-        let output = File::create(folder.join("driver.out"))?;
+        let directory = tempfile::TempDir::with_prefix_in(name, &self.host.batch_directory)?.keep();
+        let output = File::create(directory.join("driver.out"))?;
         // The driver has a working directory of its own, so relative paths would be wrong.
         let jar = driver
             .jar
@@ -80,7 +80,7 @@ impl Local {
             .args(BATCH_JAVA_OPTIONS)
             .args(["-cp", &class_path, BATCH_CLASS])
             .args(&driver.arguments)
-            .current_dir(folder)
+            .current_dir(directory)
             .envs(&driver.environment)
             .stdout(output.try_clone()?)
             .stderr(output);
@@ -152,17 +152,17 @@ fn is_driver(process: i32, id: &str) -> bool {
     has_argument(Path::new(&format!("/proc/{process}")), id)
 }
 
-/// Removes the folders that killed drivers have left. A folder stays if a process uses it as its working directory.
-fn remove_leftovers(folder: &Path) {
+/// Removes the directories that killed drivers have left. A directory stays if a process uses it as its working directory.
+fn remove_leftovers(directory: &Path) {
     let in_use: Vec<PathBuf> = entries(Path::new("/proc"))
         .filter_map(|process| fs::read_link(process.join("cwd")).ok())
         .collect();
-    for entry in entries(folder) {
+    for entry in entries(directory) {
         let path = entry.canonicalize().unwrap_or_default();
         if !in_use.iter().any(|used| used.starts_with(&path))
             && let Err(error) = fs::remove_dir_all(&path)
         {
-            tracing::warn!(%error, folder = %path.display(), "cannot remove the folder of a driver");
+            tracing::warn!(%error, directory = %path.display(), "cannot remove the directory of a driver");
         }
     }
 }
@@ -172,9 +172,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_folders_without_a_driver_are_removed() {
-        let folder = tempfile::tempdir().unwrap();
-        let [used, unused] = ["used", "unused"].map(|name| folder.path().join(name));
+    fn only_directories_without_a_driver_are_removed() {
+        let directory = tempfile::tempdir().unwrap();
+        let [used, unused] = ["used", "unused"].map(|name| directory.path().join(name));
         fs::create_dir_all(used.join("program")).unwrap();
         fs::create_dir_all(&unused).unwrap();
         let mut driver = std::process::Command::new("sleep")
@@ -182,7 +182,7 @@ mod tests {
             .current_dir(used.join("program"))
             .spawn()
             .unwrap();
-        remove_leftovers(folder.path());
+        remove_leftovers(directory.path());
         driver.kill().unwrap();
         driver.wait().unwrap();
         assert!(used.exists() && !unused.exists());
@@ -190,9 +190,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_batch_is_not_dead_while_its_program_outlives_the_driver() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let mut config = libra_config::Config::default();
-        config.node.data_dir = folder.path().to_owned();
+        config.node.data_dir = directory.path().to_owned();
         let local = Local::new(Host::new(
             &config,
             &config.spark.launch,

@@ -14,16 +14,16 @@ use uuid::Uuid;
 /// Location of the plug-in's jar in the container images.
 pub(crate) const JAR_IN_IMAGE: &str = "local:///opt/libra/libra-spark.jar";
 
-/// Returns the plug-in's jar for the Spark in `spark_home`, and lets the REST port offer it. Builds it into `folder`
+/// Returns the plug-in's jar for the Spark in `spark_home`, and lets the REST port offer it. Builds it into `directory`
 /// only if neither the release nor the image has one.
 ///
 /// # Errors
 /// A message for users. The most frequent reason is a missing JDK.
-pub(crate) async fn plugin_jar(folder: &Path, spark_home: &Path) -> Result<PathBuf, String> {
-    let (folder, spark_home) = (folder.to_owned(), spark_home.to_owned());
+pub(crate) async fn plugin_jar(directory: &Path, spark_home: &Path) -> Result<PathBuf, String> {
+    let (directory, spark_home) = (directory.to_owned(), spark_home.to_owned());
     let (sender, receiver) = oneshot::channel();
     // Not `spawn_blocking`, because a node that stops must not wait for the compiler.
-    thread::spawn(move || sender.send(provide(&folder, &spark_home)));
+    thread::spawn(move || sender.send(provide(&directory, &spark_home)));
     let jar = receiver.await.map_err(io::Error::other).and_then(|jar| jar);
     jar.map_err(|error| {
         format!(
@@ -33,24 +33,24 @@ pub(crate) async fn plugin_jar(folder: &Path, spark_home: &Path) -> Result<PathB
     })
 }
 
-fn provide(folder: &Path, spark_home: &Path) -> io::Result<PathBuf> {
+fn provide(directory: &Path, spark_home: &Path) -> io::Result<PathBuf> {
     // The launchers of servers and of batches need the same jar. The second one finds it built.
     static BUILDING: Mutex<()> = Mutex::new(());
     let _building = BUILDING.lock();
-    fs::create_dir_all(folder)?;
+    fs::create_dir_all(directory)?;
     let in_image = JAR_IN_IMAGE
         .strip_prefix("local://")
         .map(PathBuf::from)
         .filter(|it| it.is_file());
     let jar = match libra_spark_plugin::shipped(spark_home).or(in_image) {
         Some(jar) => jar,
-        None => libra_spark_plugin::build(spark_home, folder)?,
+        None => libra_spark_plugin::build(spark_home, directory)?,
     };
     // The link changes in one step, because a worker may fetch the jar meanwhile.
-    let link = folder.join(format!("link-{}", Uuid::new_v4()));
+    let link = directory.join(format!("link-{}", Uuid::new_v4()));
     // Some file systems have no links.
     symlink(std::path::absolute(&jar)?, &link).or_else(|_| fs::copy(&jar, &link).map(drop))?;
-    fs::rename(link, offered_jar(folder))?;
+    fs::rename(link, offered_jar(directory))?;
     Ok(jar)
 }
 
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_jar_is_found_whatever_its_folder_is_called() {
+    fn a_jar_is_found_whatever_its_directory_is_called() {
         for (built, url) in [
             ("/srv/my data/x.jar", "file:/srv/my%20data/x.jar"),
             ("/a,b#c%20/ü.jar", "file:/a%2Cb%23c%2520/%C3%BC.jar"),

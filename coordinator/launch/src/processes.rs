@@ -6,9 +6,9 @@ use std::{fmt, fs};
 use libra_config::Config;
 use sha2::{Digest as _, Sha256};
 
-/// The paths in a folder; none if it cannot be read.
-pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+/// The paths in a directory; none if it cannot be read.
+pub(crate) fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path())
 }
 
@@ -61,7 +61,7 @@ impl fmt::Display for Machine {
     }
 }
 
-/// The folders in `/proc` of the living processes of a process group; `None` if `/proc` cannot be read.
+/// The directories in `/proc` of the living processes of a process group; `None` if `/proc` cannot be read.
 pub(crate) fn members_of(group: i32) -> Option<Vec<PathBuf>> {
     let (mut members, mut has_read) = (Vec::new(), false);
     for process in entries(Path::new("/proc")) {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use libra_config::Launch;
-use libra_config::data_folder::original_umask;
+use libra_config::data_directory::original_umask;
 use tokio::process::Command;
 
 /// Without this variable, Java cannot use file names and arguments with letters such as `ä`. Services often lack it.

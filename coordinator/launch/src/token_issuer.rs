@@ -100,7 +100,7 @@ struct Shared {
     arguments: Vec<String>,
     /// What runs the code of users on this machine, beside the keytab. Empty if nothing does.
     local_drivers: Vec<&'static str>,
-    folder: PathBuf,
+    directory: PathBuf,
     process: Arc<tokio::sync::Mutex<Option<Process>>>,
     outcomes: Mutex<BTreeMap<Owner, (Instant, Outcome)>>,
 }
@@ -142,7 +142,7 @@ impl TokenIssuer {
             conf,
             arguments,
             local_drivers: drivers.iter().filter(|it| it.1).map(|it| it.0).collect(),
-            folder: libra_service::plugin::folder(config),
+            directory: libra_service::plugin::directory(config),
             process: Arc::default(),
             outcomes: Mutex::default(),
         })))
@@ -225,14 +225,14 @@ impl Shared {
         let jar = match self.launch.jar.as_ref().filter(|it| it.starts_with('/')) {
             Some(jar) => PathBuf::from(jar),
             None => {
-                let built = plugin_jar(&self.folder, &self.launch.spark_home).await;
+                let built = plugin_jar(&self.directory, &self.launch.spark_home).await;
                 built.map_err(io::Error::other)?
             }
         };
-        std::fs::create_dir_all(&self.folder)?;
+        std::fs::create_dir_all(&self.directory)?;
         let settings = self.file("properties");
         new_private_file(&settings)?.write_all(properties(&self.conf).as_bytes())?;
-        // `spark-submit` knows the folders with Hadoop's configuration. The program starts no Spark.
+        // `spark-submit` knows the directories with Hadoop's configuration. The program starts no Spark.
         let mut child = command(&self.launch, EXEC_SCRIPT)
             .arg(self.launch.spark_home.join("bin/spark-submit"))
             .args(["--master", "local", "--driver-memory", "256m"])
@@ -259,7 +259,7 @@ impl Shared {
     }
 
     fn file(&self, ending: &str) -> PathBuf {
-        self.folder.join(format!("token-issuer.{ending}"))
+        self.directory.join(format!("token-issuer.{ending}"))
     }
 
     fn record(&self, owner: Owner, outcome: Outcome) {

@@ -3,7 +3,7 @@
 //! The fields of a service name the services that it uses. They are private, so a port reaches only the services that it gets.
 //! The node itself and its background tasks have a [`BackgroundService`], which can do more.
 //!
-//! Each subject has a folder: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
+//! Each subject has a directory: `statements`, `results`, `sessions`, `pools`, `batches`, `spark` (servers and
 //! their groups), `cluster` (use cases of operators), `users`, `auth` and `audit`. All of them use `registry` and `error`.
 //!
 //! Reads are linearizable unless the caller accepts stale data. A call that changes something returns once this node

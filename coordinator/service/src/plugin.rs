@@ -7,12 +7,12 @@ use libra_config::Config;
 /// URL path under which the REST port offers the plug-in's jar.
 pub const JAR_PATH: &str = "/spark/libra-spark.jar";
 
-/// Returns the folder for the output of drivers and for the plug-in's jar.
-pub fn folder(config: &Config) -> PathBuf {
+/// Returns the directory for the output of drivers and for the plug-in's jar.
+pub fn directory(config: &Config) -> PathBuf {
     config.node.data_dir.join("servers")
 }
 
-/// Returns the link in [`folder`] to the jar that the REST port offers. The node sets it before it launches a driver.
-pub fn offered_jar(folder: &Path) -> PathBuf {
-    folder.join("libra-spark.jar")
+/// Returns the link in [`directory`] to the jar that the REST port offers. The node sets it before it launches a driver.
+pub fn offered_jar(directory: &Path) -> PathBuf {
+    directory.join("libra-spark.jar")
 }

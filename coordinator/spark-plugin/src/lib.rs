@@ -24,17 +24,17 @@ pub fn sources() -> Sources {
 }
 
 /// Returns the jar that a release of Libra has for the Spark in `spark_home`, if there is one. The jars are in
-/// `../share/libra`, seen from this program's folder.
+/// `../share/libra`, seen from this program's directory.
 pub fn shipped(spark_home: &Path) -> Option<PathBuf> {
     let program = env::current_exe().ok()?;
     shipped_in(&program.parent()?.parent()?.join("share/libra"), spark_home)
 }
 
-fn shipped_in(folder: &Path, spark_home: &Path) -> Option<PathBuf> {
+fn shipped_in(directory: &Path, spark_home: &Path) -> Option<PathBuf> {
     let version = spark_version(spark_home)?;
     let mut parts = version.split('.');
     let (major, minor) = (parts.next()?, parts.next()?);
-    Some(folder.join(format!("libra-spark-{major}.{minor}.jar"))).filter(|jar| jar.is_file())
+    Some(directory.join(format!("libra-spark-{major}.{minor}.jar"))).filter(|jar| jar.is_file())
 }
 
 /// Reads the version from the name of a jar, such as `spark-core_2.13-4.1.0-amzn-0.jar`.
@@ -47,24 +47,24 @@ fn spark_version(spark_home: &Path) -> Option<String> {
     })
 }
 
-/// Builds the jar for the Spark in `spark_home` into `folder`, unless it is there already. Returns its path. Blocks
+/// Builds the jar for the Spark in `spark_home` into `directory`, unless it is there already. Returns its path. Blocks
 /// for some seconds while the compiler runs.
 ///
 /// # Errors
-/// The output of `build.sh`, most often because there is no JDK. Or `folder` cannot be written.
-pub fn build(spark_home: &Path, folder: &Path) -> io::Result<PathBuf> {
-    // Builds of one process share a folder for the sources.
+/// The output of `build.sh`, most often because there is no JDK. Or `directory` cannot be written.
+pub fn build(spark_home: &Path, directory: &Path) -> io::Result<PathBuf> {
+    // Builds of one process share a directory for the sources.
     static BUILDING: Mutex<()> = Mutex::new(());
     let _lock = BUILDING.lock();
     // `/opt/spark` is often a symbolic link, and an upgrade changes either its target or the files in it.
     let mut hash = DefaultHasher::new();
     let home = spark_home.canonicalize().ok();
     (sources(), home, spark_version(spark_home)).hash(&mut hash);
-    let jar = folder.join(format!("libra-spark-{:016x}.jar", hash.finish()));
+    let jar = directory.join(format!("libra-spark-{:016x}.jar", hash.finish()));
     if jar.is_file() {
         return Ok(jar);
     }
-    let work = folder.join(format!("build-{}", process::id()));
+    let work = directory.join(format!("build-{}", process::id()));
     // A killed process with the same id may have left sources of another version.
     let _ = fs::remove_dir_all(&work);
     let built = compile(&work, spark_home, &jar);
@@ -95,8 +95,8 @@ mod tests {
     #[test]
     fn the_shipped_jar_is_chosen_by_the_minor_version_of_spark() {
         for (version, fits) in [("4.1.4", true), ("4.1.0-amzn-0", true), ("4.10.0", false)] {
-            let folder = tempfile::tempdir().unwrap();
-            let home = folder.path();
+            let directory = tempfile::tempdir().unwrap();
+            let home = directory.path();
             let jar = home.join("libra-spark-4.1.jar");
             fs::write(&jar, "").unwrap();
             fs::create_dir(home.join("jars")).unwrap();
@@ -108,9 +108,9 @@ mod tests {
     #[test]
     fn a_failed_build_says_why_and_leaves_nothing() {
         register_sources(&[("build.sh", include_str!("../build.sh"))]);
-        let folder = tempfile::tempdir().unwrap();
-        let error = build(Path::new("/no/spark"), folder.path()).unwrap_err();
+        let directory = tempfile::tempdir().unwrap();
+        let error = build(Path::new("/no/spark"), directory.path()).unwrap_err();
         assert!(error.to_string().contains("is not a Spark"), "{error}");
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
     }
 }

@@ -30,17 +30,17 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 /// in the file is not valid, and the next leader creates another one.
 pub(crate) async fn run(service: BackgroundService, registry: RaftRegistry) {
     let config = &service.options().config;
-    let folder = &config.node.data_dir;
+    let directory = &config.node.data_dir;
     let mut has_warned = false;
     loop {
         if service.has_had_admin() {
-            let file = folder.join(REQUEST_FILE);
+            let file = directory.join(REQUEST_FILE);
             if let Err(error) = write_requested(&registry, &file).await {
                 tracing::error!(%error, "cannot write {}", file.display());
             }
         } else if service.auth.requires_authentication() {
             if service.leader() == Some(registry.node_id()) {
-                create_first(&registry, config, &folder.join(TOKEN_FILE)).await;
+                create_first(&registry, config, &directory.join(TOKEN_FILE)).await;
             }
         } else if config.listens_on_loopback() {
             return std::future::pending().await;

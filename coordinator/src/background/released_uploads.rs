@@ -1,6 +1,6 @@
 //! Deletes the uploads of sessions that have ended while they were parked, while this node is the leader.
 //!
-//! Only Spark can read the folder and the names of these files. So a server gets them as the state of a new Spark
+//! Only Spark can read the directory and the names of these files. So a server gets them as the state of a new Spark
 //! session, and deletes them when this session is released.
 //!
 //! **Invariant:** uploads leave the registry before a server gets them. The plug-in counts references, so a second release

@@ -36,7 +36,7 @@ pub(super) enum Command {
 const INSTALL_COMPLETIONS: &str = "\
 To install them for your user:
   bash  libra completions bash > ~/.local/share/bash-completion/completions/libra
-  zsh   libra completions zsh > ~/.zfunc/_libra  # or another folder; it must be in $fpath
+  zsh   libra completions zsh > ~/.zfunc/_libra  # or another directory; it must be in $fpath
   fish  libra completions fish > ~/.config/fish/completions/libra.fish";
 
 #[derive(Debug, Args)]
@@ -110,7 +110,7 @@ impl ConfigArguments {
             set,
             defaults: self.defaults,
             env: env.collect(),
-            folder: PathBuf::new(),
+            directory: PathBuf::new(),
         }
     }
 }

@@ -7,8 +7,8 @@ use futures::future::{BoxFuture, FutureExt as _};
 use libra_actors::panic_exit::exit_on_panic;
 use libra_actors::spark::ServerAddress;
 use libra_cli::{EXIT_FAILED, EXIT_USAGE, Failure, shutdown, tell};
-use libra_config::{Authentication, Config, REDACTION_KEY, data_folder};
-use libra_front::tls;
+use libra_config::{Authentication, Config, REDACTION_KEY, data_directory};
+use libra_middleware::tls;
 use libra_identity::kerberos::Acceptor;
 use libra_proto::registry::{Mode, SchedulingMode};
 use libra_proto::secrets;
@@ -67,7 +67,7 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     if let Some(pattern) = loaded.config.spark.conf.get(REDACTION_KEY) {
         secrets::add_pattern(pattern);
     }
-    data_folder::keep_new_files_private();
+    data_directory::keep_new_files_private();
     let telemetry = telemetry::init(&loaded.config).map_err(|e| Failure::new(EXIT_USAGE, &e))?;
     #[cfg(feature = "safety-switches")]
     warn_of_safeties_off(&off);
@@ -76,7 +76,7 @@ pub(super) async fn serve(arguments: ServeArguments) -> Result<(), Failure> {
     } else {
         std::process::id()
     };
-    libra_drivers::warn_of_short_lived_drivers(&loaded.config, main_process);
+    libra_controllers::warn_of_short_lived_drivers(&loaded.config, main_process);
     match &loaded.file {
         Some(file) => tracing::info!(file = %file.display(), "configuration read"),
         None => tracing::info!("no configuration file: using the defaults"),
@@ -130,7 +130,7 @@ fn check_audit(config: &Config) -> Result<(), Failure> {
     match check_audit_file(file) {
         Err(error) if !is_created_later => {
             let message = format!(
-                "libra.audit.file: cannot write `{}`: {error}; allowed: a writable file in an existing folder",
+                "libra.audit.file: cannot write `{}`: {error}; allowed: a writable file in an existing directory",
                 file.display()
             );
             Err(Failure::new(EXIT_USAGE, &io::Error::other(message)))

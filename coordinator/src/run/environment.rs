@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, FutureExt};
 use libra_actors::Dial;
 use libra_config::{Address, Config, Port};
-use libra_front::tls::{self, Connections, Tls, UnauthenticatedConnections};
+use libra_middleware::tls::{self, Connections, Tls, UnauthenticatedConnections};
 use libra_launch::Launcher;
 use libra_raft::store::backend::StorageBackend;
 use libra_raft::{DirLock, Node, Options, StartError};
@@ -37,7 +37,7 @@ pub struct Environment {
     pub port_probe: PortProbe,
     /// Starts and kills the drivers of Spark servers. `None` = the cluster manager of `spark.launch` does that.
     pub launcher: Option<Arc<dyn Launcher>>,
-    /// Lock of the registry's folder. `None` = the registry locks the folder when it starts.
+    /// Lock of the registry's directory. `None` = the registry locks the directory when it starts.
     pub lock: Option<DirLock>,
     /// The simulated disk for the registry's log. `None` = the log is on the real disk, in sled in the data directory.
     pub disk: Option<SimulatedDisk>,

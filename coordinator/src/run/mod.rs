@@ -21,15 +21,15 @@ use std::time::Duration;
 
 use libra_actors::panic_exit::spawn_task;
 use libra_actors::spark::{AddressError, ClientError};
-use libra_config::{Config, Port, data_folder};
-use libra_front::Front;
+use libra_config::{Config, Port, data_directory};
+use libra_middleware::Middleware;
 use libra_raft::FormError;
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
 use crate::bootstrap::BootstrapError;
 use crate::{grpc, port_services};
-use libra_front::tls::CertificateError;
+use libra_middleware::tls::CertificateError;
 use libra_rest::Metrics;
 use libra_service::BackgroundService;
 use libra_storage::history::HistoryError;
@@ -89,7 +89,7 @@ pub enum RunError {
     /// The cluster refuses this node, or has removed it.
     #[error("cannot join the cluster")]
     Form(#[from] FormError),
-    /// The folder of the results cannot be created.
+    /// The directory of the results cannot be created.
     #[error("cannot open the result store")]
     Results(#[source] std::io::Error),
     /// The history file cannot be used.
@@ -143,10 +143,10 @@ pub async fn run(
         lock = takeover::lock(&data_dir) => lock?,
     };
     let environment = Environment::bind(&config, lock).await?;
-    let folder = config.node.data_dir.clone();
+    let directory = config.node.data_dir.clone();
     let started = |raft, service| {
-        // Only now is it certain that the folder belongs to Libra.
-        data_folder::restrict_access(&folder);
+        // Only now is it certain that the directory belongs to Libra.
+        data_directory::restrict_access(&directory);
         started(raft, service);
     };
     Box::pin(run_in(config, environment, started, shutdown)).await
@@ -197,9 +197,9 @@ async fn serve(
     let lease = parts.register_metrics(&metrics)?;
     let all = &parts.service;
     let acceptor = parts.kerberos.as_ref().map(|it| it.acceptor.clone());
-    let front = Front::new(all.core.clone(), all.auth.clone(), &metrics).with_kerberos(acceptor);
+    let middleware = Middleware::new(all.core.clone(), all.auth.clone(), &metrics).with_kerberos(acceptor);
     let closing = CancellationToken::new();
-    let services = parts.grpc_services(raft, &front, closing.clone());
+    let services = parts.grpc_services(raft, &middleware, closing.clone());
     let mut ports = environment.ports;
     let (grpc, admin) = (ports.remove(&Port::Grpc), ports.remove(&Port::Admin));
     let grpc = grpc.map(|connections| grpc::start(connections, admin, services, closing));
@@ -207,7 +207,7 @@ async fn serve(
     let http = ports.remove(&Port::Http).map(|connections| {
         libra_rest::start(
             connections,
-            front.clone(),
+            middleware.clone(),
             port_services::rest(all),
             options::http(config),
             metrics,
@@ -218,7 +218,7 @@ async fn serve(
     let flight = ports.remove(&Port::Flight).map(|connections| {
         libra_flight::start(
             connections,
-            front.clone(),
+            middleware.clone(),
             port_services::flight(all),
             clients_closing.clone(),
         )
@@ -226,7 +226,7 @@ async fn serve(
     let livy = ports.remove(&Port::Livy).map(|connections| {
         libra_livy::start(
             connections,
-            front.clone(),
+            middleware.clone(),
             port_services::livy(all),
             clients_closing.clone(),
         )
@@ -234,7 +234,7 @@ async fn serve(
     let thrift = ports.remove(&Port::Thrift).map(|connections| {
         libra_thrift::start(
             connections,
-            front.clone(),
+            middleware.clone(),
             port_services::thrift(all),
             clients_closing.clone(),
         )
@@ -243,7 +243,7 @@ async fn serve(
         let live = parts.live.clone();
         libra_connect::start(
             connections,
-            front,
+            middleware,
             port_services::connect(all),
             live,
             to_spark,

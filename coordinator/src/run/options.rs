@@ -14,7 +14,7 @@ use super::RunError;
 use crate::adapters::{RaftLease, RenewalContext};
 use crate::leases::NodeLeases;
 
-/// Returns the folder in which the registry is stored.
+/// Returns the directory in which the registry is stored.
 pub(super) fn raft_dir(config: &Config) -> PathBuf {
     config.node.data_dir.join("raft")
 }
@@ -82,7 +82,7 @@ pub(super) fn service(
     options.config = Arc::new(config.clone());
     options.process = process;
     options.leader_wait =
-        election_time(config).clamp(options.leader_wait, libra_front::LEADER_WAIT);
+        election_time(config).clamp(options.leader_wait, libra_middleware::LEADER_WAIT);
     options
 }
 

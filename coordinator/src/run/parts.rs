@@ -8,7 +8,7 @@ use libra_actors::spark::{CallObserver, ClientOptions, ServerAddress};
 use libra_actors::supervisor::{Node as Actors, NodeOptions, RestartPolicy};
 use libra_admin::AdminService;
 use libra_config::Config;
-use libra_front::Front;
+use libra_middleware::Middleware;
 use libra_identity::kerberos::Acceptor;
 use libra_launch::{Launcher, TokenIssuer};
 use libra_raft::{Handle, Node};
@@ -155,7 +155,7 @@ impl Parts {
     pub(super) fn grpc_services(
         &self,
         raft: &Node,
-        front: &Front,
+        middleware: &Middleware,
         closing: CancellationToken,
     ) -> Services {
         let (peer_identity, results) = (self.peer_identity.clone(), self.results.clone());
@@ -170,7 +170,7 @@ impl Parts {
             },
             peer: PeerService::new(peer_identity, results, history, live, closing),
             admin: AdminService::new(
-                front.clone(),
+                middleware.clone(),
                 port_services::admin(&self.service),
                 self.peers.clone(),
             ),

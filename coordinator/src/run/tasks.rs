@@ -91,7 +91,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     // Batches.
     tasks.spawn(
         "batches",
-        libra_drivers::batches::run(service(), registry(), identity(), parts.issuer.clone()),
+        libra_controllers::batches::run(service(), registry(), identity(), parts.issuer.clone()),
     );
     tasks.spawn(
         "batch-limits",
@@ -117,7 +117,7 @@ pub(super) fn start(parts: &Parts, event_log: EventLog, dial: Dial) -> Backgroun
     let (launcher, probe) = (Arc::clone(&parts.launcher), parts.port_probe);
     tasks.spawn(
         "servers",
-        libra_drivers::servers::run(service(), registry(), identity(), client, launcher, probe),
+        libra_controllers::servers::run(service(), registry(), identity(), client, launcher, probe),
     );
     tasks
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use libra_config::Config;
-use libra_front::tls::{self, Tls};
+use libra_middleware::tls::{self, Tls};
 use libra_proto::peer::leases_client::LeasesClient;
 use libra_proto::types::NodeId;
 use libra_storage::peer::PeerIdentity;

@@ -16,7 +16,7 @@ const HEAD: &str = "\
 # All settings of Libra with their defaults. Keys can be nested or dotted, and can use kebab, camel or
 # snake case. Environment variables override this file (LIBRA_SESSION_MAX_SESSIONS, LIBRA_SPARK_REMOTE,
 # …: lists and maps as JSON or separated by commas), and `--set key=value` overrides both. Relative
-# paths start at the folder of this file. The name of a duration ends with its unit; sizes are in
+# paths start at the directory of this file. The name of a duration ends with its unit; sizes are in
 # bytes, or in KiB, MiB, GiB, TiB. Libra does not start with unknown keys or wrong values.
 #
 # A value can name environment variables, as in Spring: ${NAME}, or ${NAME:default}.

@@ -1,6 +1,6 @@
 //! `deploy/docs/errors.md`. `tests/checks/reference.py` compares its error classes with the sources.
 
-use libra_front::status_code;
+use libra_middleware::status_code;
 use libra_proto::types::ErrorClass;
 use libra_service::ErrorCode;
 

@@ -221,8 +221,8 @@ async fn revoking_a_token_ends_its_streams_polls_and_statements() {
 
 #[tokio::test]
 async fn guesses_of_other_peoples_jobs_show_in_the_audit_and_a_flood_does_not_fill_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("audit.log");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("audit.log");
     let mut config = guarded();
     config.audit.file = Some(file.clone());
     let node = TestNode::with(config).await;

@@ -245,8 +245,8 @@ impl PendingLogin {
 #[tokio::test]
 async fn single_sign_on_makes_a_token_that_the_logout_revokes() {
     let provider = Provider::start().await;
-    let folder = tempfile::tempdir().unwrap();
-    let audit = folder.path().join("audit.log");
+    let directory = tempfile::tempdir().unwrap();
+    let audit = directory.path().join("audit.log");
     let mut config = provider.config();
     config.audit.file = Some(audit.clone());
     let node = TestNode::with(config).await;

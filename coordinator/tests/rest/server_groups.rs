@@ -374,11 +374,11 @@ async fn a_group_says_when_a_server_forgets_operation_ids() {
 }
 
 #[tokio::test]
-async fn a_secret_pins_its_server_unless_the_group_has_a_shared_folder() {
+async fn a_secret_pins_its_server_unless_the_group_has_a_shared_directory() {
     for (config, loses) in [
         (json!({}), Some("its uploads and secrets")),
         (
-            json!({ "spark.libra.sharedFolder": "s3a://lake/libra" }),
+            json!({ "spark.libra.sharedDirectory": "s3a://lake/libra" }),
             None,
         ),
     ] {

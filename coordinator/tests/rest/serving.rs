@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use libra_coordinator::port_services;
-use libra_front::serve_http;
-use libra_front::tls::Connections;
+use libra_middleware::serve_http;
+use libra_middleware::tls::Connections;
 use libra_rest::HttpOptions;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -1,4 +1,4 @@
-"""Streams CSV files of orders from FOLDER/input to FOLDER/table: `ingest_orders.py FOLDER`."""
+"""Streams CSV files of orders from DIRECTORY/input to DIRECTORY/table: `ingest_orders.py DIRECTORY`."""
 
 import os
 import sys
@@ -7,14 +7,14 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 
-def start(spark, folder, table_format="parquet"):
-    orders = spark.readStream.schema("order_id STRING, amount DECIMAL(12, 2)").csv(f"{folder}/input")
+def start(spark, directory, table_format="parquet"):
+    orders = spark.readStream.schema("order_id STRING, amount DECIMAL(12, 2)").csv(f"{directory}/input")
     return (
         orders.withColumn("ingested_at", F.current_timestamp())
         .writeStream.queryName("ingest_orders")  # the name in Libra's console, metrics and alerts
-        # After a restart, the query continues from its checkpoint. Libra locks this folder against a second query.
-        .option("checkpointLocation", f"{folder}/checkpoint")
-        .start(f"{folder}/table", table_format)
+        # After a restart, the query continues from its checkpoint. Libra locks this directory against a second query.
+        .option("checkpointLocation", f"{directory}/checkpoint")
+        .start(f"{directory}/table", table_format)
     )
 
 

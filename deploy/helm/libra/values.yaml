@@ -60,7 +60,7 @@ launch:
 metastore:
   # Without a shared catalog each server of `launch` has tables of its own.
   enabled: false
-  # Folder of the tables. The metastore, drivers and executors all write there, so it cannot be a disk of
+  # Directory of the tables. The metastore, drivers and executors all write there, so it cannot be a disk of
   # one node, and there is no default. One of these two is needed.
   warehouse:
     # An object store, such as s3a://bucket/tables. `launch.image` must be built with `s3a` in LAKE.

@@ -258,8 +258,8 @@ impl Grant {
     pub fn applies_to_name(&self, kind: ObjectKind, name: &[String]) -> bool {
         match (self.kind(), kind) {
             (ObjectKind::Path, ObjectKind::Path) => {
-                let (folder, path) = (self.name.concat(), name.concat());
-                let rest = path.strip_prefix(&folder);
+                let (directory, path) = (self.name.concat(), name.concat());
+                let rest = path.strip_prefix(&directory);
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
             }
             (ObjectKind::Code, ObjectKind::Code) => true,

@@ -22,7 +22,7 @@ pub struct LockReport {
     pub locks: Vec<Lock>,
     /// The requests of guarded writes that have no answer yet.
     pub writes: Vec<WriteRequest>,
-    /// The highest version of a folder that the process knows.
+    /// The highest version of a directory that the process knows.
     pub known_version: u64,
 }
 
@@ -38,11 +38,11 @@ pub struct LockAnswer {
     pub locks: Vec<QueuedLock>,
     /// The ids of the write requests that are refused. A refusal is final.
     pub refused_writes: Vec<u64>,
-    /// The folders that have changed since [`LockReport::known_version`], with their versions.
+    /// The directories that have changed since [`LockReport::known_version`], with their versions.
     pub versions: BTreeMap<String, u64>,
-    /// No folder has a lower version.
+    /// No directory has a lower version.
     pub version_floor: u64,
-    /// The folders whose files change now.
+    /// The directories whose files change now.
     pub changing: BTreeSet<String>,
     /// The commits whose process has died or stopped answering. Queries of their tables fail.
     pub abandoned: Vec<AbandonedCommit>,
@@ -68,7 +68,7 @@ pub struct AbandonedCommit {
     pub owner: String,
     /// The id of the statement. Empty for a batch or a streaming query.
     pub job_id: String,
-    /// What it has locked or changed, as in `Lock::name`: tables, partitions, and folders with a trailing slash.
+    /// What it has locked or changed, as in `Lock::name`: tables, partitions, and directories with a trailing slash.
     pub names: BTreeSet<String>,
 }
 

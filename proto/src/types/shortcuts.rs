@@ -37,11 +37,11 @@ impl StatementRecord {
         !self.is_query() && (self.can_write() || refreshes())
     }
 
-    /// The folder below which a writer changes files. Empty if it can change anything.
+    /// The directory below which a writer changes files. Empty if it can change anything.
     pub fn write_scope(&self) -> &str {
-        let folder = self.written_folder.as_deref();
+        let directory = self.written_directory.as_deref();
         // The names of a second attempt are resolved again.
-        folder.filter(|_| !self.has_run_again).unwrap_or_default()
+        directory.filter(|_| !self.has_run_again).unwrap_or_default()
     }
 
     /// Whether Libra sends the statement to Spark itself, and it may change the state of its session.

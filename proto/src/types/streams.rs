@@ -6,7 +6,7 @@ use crate::registry::{Lock, StreamProgress};
 /// Maximum number of streaming queries in a statement or a batch. The plug-in's `LatestProgress` has the same limit.
 const MAX_STREAMS: usize = 100;
 const MAX_NAME_CHARS: usize = 200;
-/// The plug-in's `CheckpointLock` puts this before the folder. No slash follows the folder, so only equal names conflict.
+/// The plug-in's `CheckpointLock` puts this before the directory. No slash follows the directory, so only equal names conflict.
 const CHECKPOINT_PREFIX: &str = "checkpoint ";
 
 impl StreamProgress {

@@ -55,7 +55,7 @@ impl<'a> UploadReference<'a> {
         is_hex.then(|| (0..64).step_by(2).filter_map(byte).collect())
     }
 
-    /// The path of the file for `spark-submit`, in a folder with the uploaded files.
+    /// The path of the file for `spark-submit`, in a directory with the uploaded files.
     pub fn path(&self) -> String {
         match self.alias {
             Some(alias) => format!("{}#{alias}", self.name),

@@ -16,7 +16,7 @@ const KEEP_DEAD_MS: u64 = 600_000;
 impl Registry {
     /// Tells this registry from those of other clusters. `None` until the first node has registered.
     pub fn registry_id(&self) -> Option<&str> {
-        Some(&self.records.folder_versions.as_ref()?.registry_id)
+        Some(&self.records.directory_versions.as_ref()?.registry_id)
     }
 
     /// The Spark processes that have asked for locks or commit grants.
@@ -42,7 +42,7 @@ impl Registry {
 
     /// The answer to a report. `process` is the id under which the registry has the reporting process.
     pub fn lock_answer(&self, process: &str, report: &LockReport) -> Option<LockAnswer> {
-        let versions = self.records.folder_versions.as_ref()?;
+        let versions = self.records.directory_versions.as_ref()?;
         let name = |(owner, lock): (&LockOwner, &Lock)| match lock.operation.as_str() {
             "" => owner.server.clone(),
             operation => operation.to_owned(),
@@ -57,7 +57,7 @@ impl Registry {
             waits_for: self.locks_before(lock).map(name).collect(),
         });
         let has_news = versions.latest > report.known_version;
-        let changed = has_news.then_some(&versions.folders).into_iter().flatten();
+        let changed = has_news.then_some(&versions.directories).into_iter().flatten();
         let changed = changed.filter(|(_, version)| **version > report.known_version);
         let refused = report.writes.iter().filter(|it| !self.allows(process, it));
         Some(LockAnswer {
@@ -66,7 +66,7 @@ impl Registry {
             sequence: report.sequence,
             locks: own.collect(),
             refused_writes: refused.map(|it| it.id).collect(),
-            versions: changed.map(|(folder, it)| (folder.clone(), *it)).collect(),
+            versions: changed.map(|(directory, it)| (directory.clone(), *it)).collect(),
             version_floor: versions.floor,
             changing: self
                 .locks()
@@ -206,7 +206,7 @@ fn job_of_lock(lock: &Lock) -> Option<JobId> {
 
 fn conflicts(one: &Lock, other: &Lock) -> bool {
     let (a, b) = (one.name.as_str(), other.name.as_str());
-    let are_folders = a.ends_with('/') && b.ends_with('/');
-    let overlap = a == b || (are_folders && (a.starts_with(b) || b.starts_with(a)));
+    let are_directories = a.ends_with('/') && b.ends_with('/');
+    let overlap = a == b || (are_directories && (a.starts_with(b) || b.starts_with(a)));
     overlap && !a.is_empty() && (one.is_exclusive || other.is_exclusive)
 }

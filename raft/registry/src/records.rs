@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libra_proto::registry::{
-    BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, FolderVersions,
+    BatchRecord, ChosenSettings, CleanupRecord, ContentRecord, FileRecord, DirectoryVersions,
     GrantRecord, LineageProgress, LockOwner, NodeRecord, Ownership, PastKey as PastKeyRecord,
     PolicyRecord, PoolRecord, RangerCopy, RangerPolls, RequestRecord, Revisions, ServerGroupRecord,
     ServerRecord, SessionRecord, SessionState, SessionStateRecord, Settings, SnapshotRecord,
@@ -87,7 +87,7 @@ pub(super) struct Records {
     /// The Spark processes that have asked for locks of tables, by their ids.
     pub(super) lock_owners: BTreeMap<String, LockOwner>,
     /// `None` until the first node has registered.
-    pub(super) folder_versions: Option<FolderVersions>,
+    pub(super) directory_versions: Option<DirectoryVersions>,
     pub(super) revisions: Revisions,
     pub(super) lineage: LineageProgress,
     /// Answered requests, by the log position of their command.

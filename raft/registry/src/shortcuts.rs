@@ -185,7 +185,7 @@ impl Registry {
         let doubt = if terms.needs_staleness {
             Some("its user's file permissions may have changed".to_owned())
         } else {
-            let writer = self.writer_of(&terms.folders);
+            let writer = self.writer_of(&terms.directories);
             writer.map(|it| format!("{it} may be writing"))
         };
         let is_exact = self.is_sole_writer() && doubt.is_none();
@@ -224,7 +224,7 @@ impl Registry {
                 confirmed.shortcut_terms()?,
             );
             let is_valid =
-                !self.has_changed_since(revision, &terms.folders) && self.has_whole_result(source);
+                !self.has_changed_since(revision, &terms.directories) && self.has_whole_result(source);
             is_valid.then_some((confirmed, source))
         })
     }

@@ -67,7 +67,7 @@ impl Registry {
             .chain(cleanups)
             .chain(requests.map(|request| Entity::Request(Arc::unwrap_or_clone(request))))
             .chain(records.lock_owners.into_values().map(Entity::LockOwner))
-            .chain(records.folder_versions.map(Entity::FolderVersions))
+            .chain(records.directory_versions.map(Entity::DirectoryVersions))
             .chain(staged)
             .map(|entity| SnapshotRecord {
                 entity: Some(entity),
@@ -275,10 +275,10 @@ fn add(records: &mut Records, position: usize, record: SnapshotRecord) -> Result
             let process = owner.process.clone();
             insert(&mut records.lock_owners, process, owner, "locks of")
         }
-        Entity::FolderVersions(versions) => match records.folder_versions.replace(versions) {
+        Entity::DirectoryVersions(versions) => match records.directory_versions.replace(versions) {
             None => Ok(()),
             Some(_) => Err(RestoreError::Duplicate {
-                what: "the versions of folders".to_owned(),
+                what: "the versions of directories".to_owned(),
             }),
         },
         Entity::Server(it) => insert(&mut records.servers, it.id.clone(), it, "server"),

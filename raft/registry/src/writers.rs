@@ -12,10 +12,10 @@ use libra_proto::types::{BatchId, JobId};
 
 use super::state::Registry;
 
-/// The scope of a writer that can change all folders, and the catalog too.
+/// The scope of a writer that can change all directories, and the catalog too.
 pub(super) const EVERYTHING: &str = "";
-/// With more folders, the catalog revision rises instead.
-const MAX_FOLDERS: usize = 4_096;
+/// With more directories, the catalog revision rises instead.
+const MAX_DIRECTORIES: usize = 4_096;
 /// A statement that has run for less is not worth an operator's attention.
 const LONG_RUN_MS: u64 = 60_000;
 
@@ -29,27 +29,27 @@ impl Registry {
     pub(super) fn raise_revision(&mut self, scope: &str) {
         let revisions = &mut self.records.revisions;
         revisions.latest += 1;
-        if scope == EVERYTHING || revisions.folders.len() >= MAX_FOLDERS {
+        if scope == EVERYTHING || revisions.directories.len() >= MAX_DIRECTORIES {
             revisions.catalog = revisions.latest;
-            revisions.folders.clear();
+            revisions.directories.clear();
         } else {
-            revisions.folders.insert(scope.to_owned(), revisions.latest);
+            revisions.directories.insert(scope.to_owned(), revisions.latest);
         }
     }
 
-    /// Whether the catalog or one of these folders has a later revision.
-    pub(super) fn has_changed_since(&self, revision: u64, folders: &[String]) -> bool {
+    /// Whether the catalog or one of these directories has a later revision.
+    pub(super) fn has_changed_since(&self, revision: u64, directories: &[String]) -> bool {
         let revisions = &self.records.revisions;
-        let is_newer = |folder: &String| around(revisions, folder).any(|it| it > revision);
+        let is_newer = |directory: &String| around(revisions, directory).any(|it| it > revision);
         revisions.latest > revision
-            && (revisions.catalog > revision || folders.iter().any(is_newer))
+            && (revisions.catalog > revision || directories.iter().any(is_newer))
     }
 
-    /// The name of a writer that can change the catalog or one of these folders now.
-    pub(super) fn writer_of(&self, folders: &[String]) -> Option<String> {
+    /// The name of a writer that can change the catalog or one of these directories now.
+    pub(super) fn writer_of(&self, directories: &[String]) -> Option<String> {
         let reaches = |scope: &str| {
             scope == EVERYTHING
-                || folders
+                || directories
                     .iter()
                     .any(|it| it.starts_with(scope) || scope.starts_with(it))
         };
@@ -136,13 +136,13 @@ pub(super) fn server_of(owner: &LockOwner) -> &str {
     }
 }
 
-/// The revisions of a folder, of those above it, and of those below it.
-fn around<'a>(revisions: &'a Revisions, folder: &'a str) -> impl Iterator<Item = u64> + 'a {
-    let slashes = folder.match_indices('/');
-    let above = slashes.filter_map(|(at, _)| revisions.folders.get(&folder[..=at]));
+/// The revisions of a directory, of those above it, and of those below it.
+fn around<'a>(revisions: &'a Revisions, directory: &'a str) -> impl Iterator<Item = u64> + 'a {
+    let slashes = directory.match_indices('/');
+    let above = slashes.filter_map(|(at, _)| revisions.directories.get(&directory[..=at]));
     let later = revisions
-        .folders
-        .range::<str, _>((Included(folder), Unbounded));
-    let below = later.take_while(move |(name, _)| name.starts_with(folder));
+        .directories
+        .range::<str, _>((Included(directory), Unbounded));
+    let below = later.take_while(move |(name, _)| name.starts_with(directory));
     above.chain(below.map(|(_, it)| it)).copied()
 }

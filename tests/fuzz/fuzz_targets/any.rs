@@ -17,13 +17,13 @@ static CHOSEN: LazyLock<&'static Target> = LazyLock::new(|| {
 });
 
 fuzz_target!(init: {
-    // `-seeds FOLDER` writes the seeds and ends.
+    // `-seeds DIRECTORY` writes the seeds and ends.
     let mut arguments = std::env::args().skip_while(|argument| argument != "-seeds").skip(1);
-    if let Some(folder) = arguments.next() {
+    if let Some(directory) = arguments.next() {
         for (at, seed) in (CHOSEN.seeds)().iter().enumerate() {
-            let written = std::fs::write(format!("{folder}/seed-{at}"), seed);
+            let written = std::fs::write(format!("{directory}/seed-{at}"), seed);
             if let Err(error) = written {
-                eprintln!("{folder}: {error}");
+                eprintln!("{directory}: {error}");
                 std::process::exit(2);
             }
         }

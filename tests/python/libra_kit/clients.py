@@ -154,7 +154,7 @@ class JdbcShell:
 
 
 class Hdfs:
-    """The folder /tables of the HDFS at `url`, through the name node's web server at `web`."""
+    """The directory /tables of the HDFS at `url`, through the name node's web server at `web`."""
 
     name = "hdfs"
 
@@ -166,17 +166,17 @@ class Hdfs:
         query = "".join(f"&{key}={value}" for key, value in parameters.items())
         return fetch_json(method, f"{self.web}/webhdfs/v1/tables/{urllib.parse.quote(path)}?user.name=hdfs&op={operation}{query}")
 
-    def statuses(self, folder):
+    def statuses(self, directory):
         try:
-            return self.as_superuser(folder, "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]
+            return self.as_superuser(directory, "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]
         except HttpError as error:
             assert error.status == 404, error
             return []
 
-    def list(self, folder):
+    def list(self, directory):
         return [
             (it["pathSuffix"], *((None, None) if it["type"] == "DIRECTORY" else (it["length"], it["modificationTime"])))
-            for it in self.statuses(folder)
+            for it in self.statuses(directory)
         ]
 
 

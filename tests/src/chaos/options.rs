@@ -30,7 +30,7 @@ pub struct Options {
     /// The UI of that Spark server, `http://host:port`, which shows what it ran.
     #[arg(long)]
     pub spark_ui: Option<String>,
-    /// Folder for the report and the histories.
+    /// Directory for the report and the histories.
     #[arg(skip)]
     pub report: PathBuf,
     /// Turns off safety checks, such as `epoch-check,…`; needs a build that allows it.

@@ -78,7 +78,7 @@ pub struct Directory {
     pub process: GroupProcess,
     url: String,
     certificates: Certificates,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Directory {
@@ -87,7 +87,7 @@ impl Directory {
     pub async fn start() -> Result<Self> {
         let home =
             std::env::var("LIBRA_TEST_SLAPD").context("LIBRA_TEST_SLAPD: run `tests/run stub`")?;
-        let (folder, certificates) = (tempfile::tempdir()?, Certificates::new(&[]).await?);
+        let (directory, certificates) = (tempfile::tempdir()?, Certificates::new(&[]).await?);
         let [certificate, key] = ["node-1", "node-1-key"].map(|name| certificates.file(name));
         // With `bind_anon_dn`, the directory does not refuse empty passwords for Libra.
         let config = format!(
@@ -111,9 +111,9 @@ impl Directory {
                  sn: {cn}\nuid: {uid}\nuserPassword: {uid}-password\n"
             )
         });
-        fs::write(folder.path().join("slapd.conf"), config)?;
+        fs::write(directory.path().join("slapd.conf"), config)?;
         fs::write(
-            folder.path().join("entries"),
+            directory.path().join("entries"),
             ENTRIES.to_owned() + &users.concat(),
         )?;
         let slapd = |arguments: &[&str]| {
@@ -121,7 +121,7 @@ impl Directory {
             command
                 .args(arguments)
                 .args(["-f", "slapd.conf"])
-                .current_dir(&folder);
+                .current_dir(&directory);
             command
         };
         let added = slapd(&["-T", "add", "-l", "entries"]).output()?;
@@ -130,7 +130,7 @@ impl Directory {
         let plain_url = format!("ldap://127.0.0.1:{}", free_port()?);
         let url = format!("ldaps://127.0.0.1:{port}");
         let serve = slapd(&["-d", "stats", "-h", &format!("{plain_url} {url}")]);
-        let process = GroupProcess::start("slapd", serve, &folder.path().join("log"))?;
+        let process = GroupProcess::start("slapd", serve, &directory.path().join("log"))?;
         until("slapd to listen", STARTED_WITHIN, || async {
             Ok(TcpStream::connect(("127.0.0.1", port)).await.is_ok())
         })
@@ -141,7 +141,7 @@ impl Directory {
             process,
             url,
             certificates,
-            _folder: folder,
+            _directory: directory,
         })
     }
 

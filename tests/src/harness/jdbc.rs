@@ -10,7 +10,7 @@ use super::variables::required;
 /// A driver for addresses that begin with `jdbc:hive2:`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HiveDriver {
-    /// The one in Spark's folder.
+    /// The one in Spark's directory.
     Hive2,
     Hive4,
 }
@@ -39,7 +39,7 @@ impl HiveDriver {
         ))
     }
 
-    /// A command that runs a Java source file of the folder `tests`.
+    /// A command that runs a Java source file of the directory `tests`.
     ///
     /// # Errors
     /// As [`Self::class_path`].

@@ -25,7 +25,7 @@ pub struct Kdc {
     /// The unpacked packages.
     home: PathBuf,
     libraries: PathBuf,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Kdc {
@@ -53,7 +53,7 @@ impl Kdc {
             port: free_port()?,
             home,
             libraries,
-            folder: tempfile::tempdir()?,
+            directory: tempfile::tempdir()?,
         };
         kdc.configure(&[])?;
         kdc.run("sbin/kdb5_util", &["create", "-s", "-P", "master-secret"])?;
@@ -63,7 +63,7 @@ impl Kdc {
 
     fn configure(&self, others: &[&Self]) -> Result<()> {
         let (realm, port) = (&self.realm, self.port);
-        let (folder, libraries) = (self.folder.path().display(), self.libraries.display());
+        let (directory, libraries) = (self.directory.path().display(), self.libraries.display());
         let realms: Vec<_> = (others.iter().chain([&self]))
             .map(|kdc| format!("{} = {{\n kdc = 127.0.0.1:{}\n}}\n", kdc.realm, kdc.port))
             .collect();
@@ -90,8 +90,8 @@ impl Kdc {
              kdc_tcp_listen = 127.0.0.1:{port}\n\
              [realms]\n\
              {realm} = {{\n\
-             database_name = {folder}/principal\n\
-             key_stash_file = {folder}/stash\n\
+             database_name = {directory}/principal\n\
+             key_stash_file = {directory}/stash\n\
              max_life = 10h\n\
              max_renewable_life = 7d\n\
              supported_enctypes = aes256-cts-hmac-sha1-96:normal aes128-cts-hmac-sha1-96:normal\n\
@@ -102,13 +102,13 @@ impl Kdc {
              kdc = STDERR\n"
         );
         fs::write(self.config(), clients)?;
-        Ok(fs::write(self.folder.path().join("kdc.conf"), server)?)
+        Ok(fs::write(self.directory.path().join("kdc.conf"), server)?)
     }
 
     /// The `krb5.conf` of this realm, for `KRB5_CONFIG` and `-Djava.security.krb5.conf`.
     #[must_use]
     pub fn config(&self) -> PathBuf {
-        self.folder.path().join("krb5.conf")
+        self.directory.path().join("krb5.conf")
     }
 
     /// The settings of a node that accepts tokens, and the tickets of this realm. It also needs `KRB5_CONFIG`.
@@ -131,8 +131,8 @@ impl Kdc {
         command
             .env("LD_LIBRARY_PATH", &self.libraries)
             .env("KRB5_CONFIG", self.config())
-            .env("KRB5_KDC_PROFILE", self.folder.path().join("kdc.conf"))
-            .current_dir(&self.folder);
+            .env("KRB5_KDC_PROFILE", self.directory.path().join("kdc.conf"))
+            .current_dir(&self.directory);
         command
     }
 
@@ -167,7 +167,7 @@ impl Kdc {
             }
         }
         self.admin(&[&["ktadd", "-norandkey", "-k", &file], principals].concat())?;
-        Ok(self.folder.path().join(file))
+        Ok(self.directory.path().join(file))
     }
 
     /// Gives a principal keys of the next version. New tickets for it need a new keytab.
@@ -196,7 +196,7 @@ impl Kdc {
         let life = format!("{life}s");
         let arguments = ["-kt", &keytab, "-c", &file, "-l", &life, principal];
         self.run("bin/kinit", &arguments)?;
-        Ok(self.folder.path().join(file))
+        Ok(self.directory.path().join(file))
     }
 
     /// Lets the users of `other` get tickets for the services on `localhost` of this realm.
@@ -232,7 +232,7 @@ impl Kdc {
         self.stop();
         let (mut serve, port) = (self.command("sbin/krb5kdc"), self.port);
         serve.arg("-n");
-        let process = GroupProcess::start("krb5kdc", serve, &self.folder.path().join("log"))?;
+        let process = GroupProcess::start("krb5kdc", serve, &self.directory.path().join("log"))?;
         until("the KDC to listen", STARTED_WITHIN, || async {
             Ok(TcpStream::connect(("127.0.0.1", port)).await.is_ok())
         })

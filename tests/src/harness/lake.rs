@@ -34,7 +34,7 @@ const FORMAT_SETTINGS: &str = "
 
 /// `MinIO` with the empty buckets `lake` and `team`, and `SeaweedFS` with a REST catalog for Iceberg and its bucket.
 ///
-/// `SeaweedFS` alone does not do: it still lists deleted folders, and then plain Spark's commits fail.
+/// `SeaweedFS` alone does not do: it still lists deleted directories, and then plain Spark's commits fail.
 #[derive(Debug)]
 pub struct ObjectStore {
     /// Clients reach the store through this proxy.
@@ -102,7 +102,7 @@ impl ObjectStore {
 
     /// Where `MinIO` has the objects of a bucket on disk.
     #[must_use]
-    pub fn folder_of_bucket(&self, bucket: &str) -> PathBuf {
+    pub fn directory_of_bucket(&self, bucket: &str) -> PathBuf {
         self.dir.path().join("minio").join(bucket)
     }
 

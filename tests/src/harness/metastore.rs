@@ -24,7 +24,7 @@ pub struct Metastore {
     process: Option<GroupProcess>,
     port: u16,
     home: PathBuf,
-    /// Empty for a local folder.
+    /// Empty for a local directory.
     warehouse: String,
     class_path: PathBuf,
     settings: Vec<(String, String)>,
@@ -109,7 +109,7 @@ impl Metastore {
         format!("thrift://127.0.0.1:{}", self.port)
     }
 
-    /// The folder or URL of its tables.
+    /// The directory or URL of its tables.
     #[must_use]
     pub fn warehouse(&self) -> String {
         match self.warehouse.as_str() {

@@ -28,9 +28,9 @@ impl IdentityProvider {
     /// If it is missing, or does not answer in time.
     pub async fn start(port: u16) -> Result<Self> {
         let python = std::env::var("LIBRA_TEST_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-        let folder = Path::new(&python).parent().unwrap_or(Path::new(""));
+        let directory = Path::new(&python).parent().unwrap_or(Path::new(""));
         let users = r#"{"sub": "alice", "groups": ["analysts"]}"#;
-        let process = Command::new(folder.join("oidc-provider-mock"))
+        let process = Command::new(directory.join("oidc-provider-mock"))
             .args(["--port", &port.to_string(), "--user-claims", users])
             .stdout(Stdio::null())
             .stderr(Stdio::null())

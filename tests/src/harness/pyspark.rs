@@ -1,4 +1,4 @@
-//! Runs PySpark from Spark's own folder, in the Python environment that `tests/run` creates from
+//! Runs PySpark from Spark's own directory, in the Python environment that `tests/run` creates from
 //! `tests/clients`.
 
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use super::variables::required;
 /// Time limit for one script of [`run_users`]. It is long enough for many repetitions; nextest ends other tests earlier.
 const USERS_TIME_LIMIT: Duration = Duration::from_hours(2);
 
-/// The folder with the Python package `libra_kit`.
+/// The directory with the Python package `libra_kit`.
 const KIT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A command that runs a Python interpreter, which can import `libra_kit`.
@@ -40,7 +40,7 @@ pub fn pyspark() -> Result<Command> {
     Ok(command)
 }
 
-/// Runs a Python script of the folder `tests/tests` as users of a node.
+/// Runs a Python script of the directory `tests/tests` as users of a node.
 ///
 /// The script gets the URL of the REST API, the addresses of Spark Connect and Flight SQL, and `arguments`. It can run
 /// `libra admin`. What it prints goes to the output of the test.
@@ -49,7 +49,7 @@ pub fn pyspark() -> Result<Command> {
 /// If the script fails, or does not end in time. The error has what it printed.
 #[expect(clippy::print_stdout, reason = "scripts print what they have measured")]
 pub async fn run_users(script: &str, node: &Libra, arguments: &[&str]) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
     let mut command = pyspark()?;
     command.arg(path.join(script)).arg(node.api.base());
@@ -57,7 +57,7 @@ pub async fn run_users(script: &str, node: &Libra, arguments: &[&str]) -> Result
     command.args(arguments);
     command.env("LIBRA_TEST_BIN", libra_binary()?);
     command.env("LIBRA_ADMIN_ENDPOINT", format!("127.0.0.1:{}", node.grpc()));
-    let mut process = GroupProcess::start(script, command, &folder.path().join("log"))?;
+    let mut process = GroupProcess::start(script, command, &directory.path().join("log"))?;
     let ended = process.ended(USERS_TIME_LIMIT).await;
     let succeeded = ended.is_ok_and(|status| status.success());
     ensure!(succeeded, "{}", process.printed()?);

@@ -87,7 +87,7 @@ pub enum Drivers {
 #[derive(Debug)]
 pub struct SecureHadoop {
     standalone: Option<Standalone>,
-    /// Its warehouse is the folder `/warehouse` of HDFS.
+    /// Its warehouse is the directory `/warehouse` of HDFS.
     pub metastore: Metastore,
     /// HDFS, and YARN if drivers run there.
     pub hadoop: Yarn,
@@ -155,7 +155,7 @@ impl SecureHadoop {
             ("hive.cluster.delegation.token.max-lifetime", life),
         ];
         let settings = settings.map(|(key, value)| (key.to_owned(), value)).into();
-        let conf = hadoop.settings_folder().display().to_string();
+        let conf = hadoop.settings_directory().display().to_string();
         let metastore = Metastore::start_on(&format!("{hdfs}/warehouse"), &conf, settings).await?;
         let standalone = match drivers {
             Drivers::Standalone => Some(Standalone::start(12, 12).await?),
@@ -179,7 +179,7 @@ impl SecureHadoop {
             (None, Drivers::Yarn) => self.hadoop.spark_conf(),
             (None, _) => json!({}),
         };
-        // An empty value removes a setting. YARN then uses the user's home folder.
+        // An empty value removes a setting. YARN then uses the user's home directory.
         conf["spark.yarn.stagingDir"] = "".into();
         conf["spark.executor.instances"] = "1".into();
         conf["spark.executor.cores"] = "2".into();
@@ -196,7 +196,7 @@ impl SecureHadoop {
             .iter()
             .filter(|_| self.standalone.is_some())
         {
-            conf[format!("spark.{process}.extraClassPath")] = json!(self.hadoop.settings_folder());
+            conf[format!("spark.{process}.extraClassPath")] = json!(self.hadoop.settings_directory());
         }
         conf
     }
@@ -214,7 +214,7 @@ impl SecureHadoop {
             .metastore
             .spark(SparkServer::builder())
             .without_plugin();
-        let spark = spark.class_path(&self.hadoop.settings_folder());
+        let spark = spark.class_path(&self.hadoop.settings_directory());
         Ok((conf.iter()).fold(spark, |spark, (key, value)| spark.conf(key, value)))
     }
 
@@ -252,20 +252,20 @@ impl SecureHadoop {
     /// # Errors
     /// If the KDC is down.
     pub fn process_options(&self) -> Result<ProcessOptions> {
-        let (folder, option) = (self.hadoop.folder(), java_option(&self.kdc));
+        let (directory, option) = (self.hadoop.directory(), java_option(&self.kdc));
         let jars = required("LIBRA_TEST_HADOOP")?;
         let script = format!(
             "#!/bin/sh\nexec java {option} -cp \"$HADOOP_CONF_DIR:{jars}\" {YARN_COMMAND} \"$@\"\n"
         );
-        fs::write(folder.join("yarn"), script)?;
-        fs::set_permissions(folder.join("yarn"), fs::Permissions::from_mode(0o755))?;
+        fs::write(directory.join("yarn"), script)?;
+        fs::set_permissions(directory.join("yarn"), fs::Permissions::from_mode(0o755))?;
         let ticket = self.kdc.ticket("libra/localhost")?;
         let mut env = self.hadoop.environment();
         env.extend(
             [
                 (
                     "PATH",
-                    format!("{}:{}", required("PATH")?, folder.display()),
+                    format!("{}:{}", required("PATH")?, directory.display()),
                 ),
                 ("SPARK_SUBMIT_OPTS", option),
                 ("KRB5CCNAME", format!("FILE:{}", ticket.display())),

@@ -1,6 +1,6 @@
 //! The two Spark servers that tests share. `libra-chaos spark` starts each when the first test asks for it.
 //!
-//! A test connects to the server's Unix socket in the folder `LIBRA_TEST_SERVERS`, and reads a line with the addresses.
+//! A test connects to the server's Unix socket in the directory `LIBRA_TEST_SERVERS`, and reads a line with the addresses.
 //!
 //! **Invariant:** no test stops these servers.
 
@@ -93,10 +93,10 @@ fn read_addresses(connection: &UnixStream) -> Result<(String, String)> {
 /// Prints the variables for a shell, and offers both servers until standard input closes. With `starts_now`, the
 /// variables also have the addresses of [`SharedSpark`].
 pub(crate) async fn serve_sparks(starts_now: bool) -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let listen = |name| UnixListener::bind(folder.path().join(name));
+    let directory = tempfile::tempdir()?;
+    let listen = |name| UnixListener::bind(directory.path().join(name));
     let (concurrent, borrowed) = (listen(CONCURRENT)?, listen(BORROWED)?);
-    let mut variables = format!("LIBRA_TEST_SERVERS='{}'", folder.path().display());
+    let mut variables = format!("LIBRA_TEST_SERVERS='{}'", directory.path().display());
     let mut started = None;
     if starts_now {
         let spark = started.insert(start_concurrent().await?);

@@ -82,7 +82,7 @@ impl SparkBuilder {
             .conf("spark.scheduler.maxRegisteredResourcesWaitingTime", "150s")
     }
 
-    /// Adds a jar, or a folder of classes, to the class path of the driver.
+    /// Adds a jar, or a directory of classes, to the class path of the driver.
     #[must_use]
     pub fn class_path(mut self, entry: &Path) -> Self {
         self.class_path.push(entry.to_owned());
@@ -154,7 +154,7 @@ impl SparkBuilder {
         self.start_in(required("SPARK_HOME")?.into()).await
     }
 
-    /// Like [`Self::start`], with the Spark in the folder `home`. The plug-in is still built for that of `SPARK_HOME`.
+    /// Like [`Self::start`], with the Spark in the directory `home`. The plug-in is still built for that of `SPARK_HOME`.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -191,7 +191,7 @@ impl SparkBuilder {
     }
 }
 
-/// The Spark in the folder `home`, with the Python and the Java of the environment.
+/// The Spark in the directory `home`, with the Python and the Java of the environment.
 pub(super) fn spark_in(home: impl Into<PathBuf>) -> Pyspark {
     Pyspark {
         python: "python3".into(),
@@ -205,16 +205,16 @@ pub(super) fn built_plugin() -> Option<String> {
     std::env::var("LIBRA_TEST_PLUGIN").ok()
 }
 
-/// Returns the plug-in's jar. Builds it into `folder`, unless `tests/run` has built it.
+/// Returns the plug-in's jar. Builds it into `directory`, unless `tests/run` has built it.
 ///
 /// # Errors
 /// If the build fails.
-pub fn build_plugin(folder: &Path) -> Result<PathBuf> {
+pub fn build_plugin(directory: &Path) -> Result<PathBuf> {
     if let Some(jar) = built_plugin() {
         return Ok(jar.into());
     }
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../coordinator/spark-plugin/build.sh");
-    let jar = folder.join("libra-spark.jar");
+    let jar = directory.join("libra-spark.jar");
     let built = Command::new("sh").arg(script).arg(&jar).status()?;
     ensure!(built.success(), "the plug-in was not built: {built}");
     Ok(jar)

@@ -101,12 +101,12 @@ impl Standalone {
         let home = PathBuf::from(required("SPARK_HOME")?);
         let dir = tempfile::tempdir()?;
         let (master, web, submissions) = (free_port()?, free_port()?, free_port()?);
-        let (spark, folder) = (spark_in(&home), dir.path());
-        let command = spark.master(folder, master, web, submissions);
-        let own_master = GroupProcess::start("master", command, &folder.join("master.log"))?;
+        let (spark, directory) = (spark_in(&home), dir.path());
+        let command = spark.master(directory, master, web, submissions);
+        let own_master = GroupProcess::start("master", command, &directory.join("master.log"))?;
         let url = format!("spark://127.0.0.1:{master}");
-        let command = spark.worker(folder, 0, &url, cores, u64::from(memory) << 10);
-        let worker = GroupProcess::start("worker", command, &folder.join("worker.log"))?;
+        let command = spark.worker(directory, 0, &url, cores, u64::from(memory) << 10);
+        let worker = GroupProcess::start("worker", command, &directory.join("worker.log"))?;
         let started = Self {
             master,
             web,

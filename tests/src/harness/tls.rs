@@ -14,7 +14,7 @@ use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 use super::api::http_client_builder;
 use super::command::libra;
 
-/// A folder of certificates.
+/// A directory of certificates.
 #[derive(Debug)]
 pub struct Certificates(TempDir);
 

@@ -45,7 +45,7 @@ pub struct Yarn {
     /// Options of the servers' JVMs.
     java_options: Vec<String>,
     spark_home: String,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Yarn {
@@ -86,7 +86,7 @@ impl Yarn {
             hdfs: free_port()?,
             servers: Vec::new(),
             spark_home: required("SPARK_HOME")?,
-            folder: tempfile::tempdir()?,
+            directory: tempfile::tempdir()?,
         };
         yarn.write_settings(settings)?;
         let formatted = yarn.command(NAME_NODE)?.arg("-format").output()?;
@@ -95,7 +95,7 @@ impl Yarn {
             .into_iter()
             .filter(|it| has_yarn || it.contains(".hdfs."))
         {
-            let log = yarn.folder.path().join(format!("{class}.log"));
+            let log = yarn.directory.path().join(format!("{class}.log"));
             yarn.servers
                 .push(GroupProcess::start(class, yarn.command(class)?, &log)?);
         }
@@ -110,28 +110,28 @@ impl Yarn {
         Ok(yarn)
     }
 
-    /// The folder for `HADOOP_CONF_DIR`.
-    pub(super) fn settings_folder(&self) -> PathBuf {
-        self.folder.path().join("conf")
+    /// The directory for `HADOOP_CONF_DIR`.
+    pub(super) fn settings_directory(&self) -> PathBuf {
+        self.directory.path().join("conf")
     }
 
-    /// The folder with the data of all servers, and with the logs of containers.
+    /// The directory with the data of all servers, and with the logs of containers.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     fn write_settings(&self, more: Vec<(&str, String)>) -> Result<()> {
         let address = |port| format!("127.0.0.1:{port}");
-        let folder = self.folder.path().display();
+        let directory = self.directory.path().display();
         let mut settings = vec![
-            ("hadoop.tmp.dir", folder.to_string()),
+            ("hadoop.tmp.dir", directory.to_string()),
             ("dfs.namenode.rpc-address", address(self.hdfs)),
             ("dfs.namenode.http-address", address(self.hdfs_web)),
             ("dfs.replication", "1".to_owned()),
             ("yarn.resourcemanager.webapp.address", address(self.web)),
             ("yarn.nodemanager.hostname", "127.0.0.1".to_owned()),
-            ("yarn.nodemanager.log-dirs", format!("{folder}/containers")),
+            ("yarn.nodemanager.log-dirs", format!("{directory}/containers")),
             (
                 "yarn.nodemanager.disk-health-checker.enable",
                 "false".to_owned(),
@@ -160,8 +160,8 @@ impl Yarn {
             format!("<property><name>{key}</name><value>{value}</value></property>\n")
         };
         let properties: String = settings.into_iter().map(property).collect();
-        let conf = self.settings_folder();
-        // The jars lack YARN's web pages, but its servers insist on their folders.
+        let conf = self.settings_directory();
+        // The jars lack YARN's web pages, but its servers insist on their directories.
         for pages in ["cluster", "node"] {
             fs::create_dir_all(conf.join("webapps").join(pages))?;
         }
@@ -175,14 +175,14 @@ impl Yarn {
     }
 
     fn command(&self, class: &str) -> Result<Command> {
-        let (conf, jars) = (self.settings_folder(), required("LIBRA_TEST_HADOOP")?);
+        let (conf, jars) = (self.settings_directory(), required("LIBRA_TEST_HADOOP")?);
         let class_path = format!("{}:{jars}", conf.display());
         let mut command = Command::new("java");
         command
             .args(&self.java_options)
             .args(["-cp", &class_path, class]);
         command
-            .current_dir(self.folder.path())
+            .current_dir(self.directory.path())
             .env("JAVA_HOME", java_home()?);
         if !self.has_yarn {
             command.env("HADOOP_USER_NAME", "hdfs");
@@ -246,10 +246,10 @@ impl Yarn {
 
     /// The environment of a coordinator that launches drivers here.
     pub(super) fn environment(&self) -> Vec<(String, String)> {
-        let conf_folder = self.settings_folder().display().to_string();
+        let conf_directory = self.settings_directory().display().to_string();
         vec![
             ("SPARK_LOCAL_IP".to_owned(), "127.0.0.1".to_owned()),
-            ("HADOOP_CONF_DIR".to_owned(), conf_folder),
+            ("HADOOP_CONF_DIR".to_owned(), conf_directory),
             // Drivers outlive their coordinator. With this they end with the test.
             (
                 "SPARK_LIBRA_PARENT".to_owned(),
@@ -287,11 +287,11 @@ async fn get(port: u16, path: &str) -> Result<Value> {
     Ok(response.error_for_status()?.json().await?)
 }
 
-/// The node manager starts containers with the Java of this folder.
+/// The node manager starts containers with the Java of this directory.
 fn java_home() -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let java =
-        std::env::split_paths(&path).find_map(|folder| folder.join("java").canonicalize().ok());
+        std::env::split_paths(&path).find_map(|directory| directory.join("java").canonicalize().ok());
     let home = java
         .as_deref()
         .and_then(Path::parent)

@@ -47,7 +47,7 @@ impl Scenario for ExclusiveServers {
         let writers = (1..=self.sessions).map(|number| Writer {
             session: format!("s-{number}"),
             targets: Targets::all(&cluster.apis()),
-            // Spark's writers of one folder delete each other's temporary files.
+            // Spark's writers of one directory delete each other's temporary files.
             table: table.path().join(number.to_string()).display().to_string(),
         });
         let mut writers: Vec<_> = writers.collect();

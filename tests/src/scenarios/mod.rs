@@ -81,7 +81,7 @@ struct Options {
     /// The size of the run. The description of the scenario says what is counted.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     count: Option<u32>,
-    /// Keeps the report in this folder, and the histories and logs that the scenario has.
+    /// Keeps the report in this directory, and the histories and logs that the scenario has.
     #[arg(long)]
     report: Option<PathBuf>,
 }
@@ -190,9 +190,9 @@ async fn run_scenario(matches: &ArgMatches) -> Result<Report> {
         options.seed,
         began.elapsed()
     ));
-    if let Some(folder) = &options.report {
-        fs::create_dir_all(folder)?;
-        fs::write(folder.join(format!("{name}.txt")), format!("{report}\n"))?;
+    if let Some(directory) = &options.report {
+        fs::create_dir_all(directory)?;
+        fs::write(directory.join(format!("{name}.txt")), format!("{report}\n"))?;
     }
     Ok(report)
 }

@@ -118,7 +118,7 @@ pub(crate) async fn admin(node: &Libra, line: &str) -> Result<CommandOutput> {
     libra(&Vec::from_iter(line.split(' '))).await
 }
 
-/// Python with a script below this folder. `variable` names its environment.
+/// Python with a script below this directory. `variable` names its environment.
 pub(crate) fn python(variable: &'static str, script: &str) -> Result<Command> {
     let environment = std::env::var(variable).context(variable)?;
     let mut command = python_with_kit(&Path::new(&environment).join("bin/python"));

@@ -1,7 +1,7 @@
 //! Compares our subset of Spark Connect's protocol with the descriptors of an installed PySpark. With a
 //! different name, number or type, messages would be misread without an error.
 //!
-//! `LIBRA_TEST_PYTHON` names a Python with protobuf. `LIBRA_TEST_PYTHONPATH` names the folder of PySpark, if
+//! `LIBRA_TEST_PYTHON` names a Python with protobuf. `LIBRA_TEST_PYTHONPATH` names the directory of PySpark, if
 //! that Python does not find it by itself.
 
 use std::collections::BTreeMap;

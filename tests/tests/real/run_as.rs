@@ -5,7 +5,7 @@ use libra_tests::scenarios;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_hdfs_judges_each_user() -> Result<()> {
-    scenarios::run("run-as --on local --only folders")
+    scenarios::run("run-as --on local --only directories")
         .await?
         .passed()
 }

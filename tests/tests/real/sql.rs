@@ -76,8 +76,8 @@ fn cases() -> Vec<(&'static str, Value)> {
 }
 
 async fn check(url: &str, script: &str, expected: &Value) -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("script.sql");
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("script.sql");
     std::fs::write(&file, script)?;
     let file = file.display().to_string();
     let ended = libra(&["sql", "--url", url, "--format", "json", "--file", &file]).await?;

@@ -16,7 +16,7 @@ const USERS: [&str; 2] = ["ann", "bob"];
 const MAX_DIFFERENCE: f64 = 0.05;
 
 /// Statements that compute, shuffle, join and write, and one that needs no task.
-fn statement(n: usize, folder: &Path) -> String {
+fn statement(n: usize, directory: &Path) -> String {
     match n % 5 {
         0 => format!("SELECT count(*) FROM range(10000000) WHERE id % 7 = {n}"),
         1 => "SELECT id % 1000 AS k, sum(id) FROM range(3000000) GROUP BY k ORDER BY k".to_owned(),
@@ -24,7 +24,7 @@ fn statement(n: usize, folder: &Path) -> String {
             .to_owned(),
         3 => format!(
             "INSERT OVERWRITE DIRECTORY '{}' USING parquet SELECT sha2(string(id), 256) FROM range(200000)",
-            folder.join(n.to_string()).display()
+            directory.join(n.to_string()).display()
         ),
         _ => "SELECT 1".to_owned(),
     }
@@ -35,13 +35,13 @@ async fn real_the_core_time_of_two_users_is_what_spark_says() -> Result<()> {
     let (spark, libra) = coordinator().await?;
     let pool = &format!("usage-{}", Marker::new());
     put_pool(&libra.api, pool, "weight", 1).await?;
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let of_each = repeats(5)?;
     let run_all = USERS.map(|user| {
-        let (api, folder) = (&libra.api, folder.path().join(user));
+        let (api, directory) = (&libra.api, directory.path().join(user));
         async move {
             for n in 0..of_each {
-                let submit = sql_of(user, &statement(n, &folder)).pool(pool);
+                let submit = sql_of(user, &statement(n, &directory)).pool(pool);
                 succeeded(&api.run("default", &submit, TIME_LIMIT).await?)?;
             }
             Ok::<_, anyhow::Error>(())

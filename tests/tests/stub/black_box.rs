@@ -8,7 +8,7 @@ use libra_tests::scene::{NOWHERE, TIME_LIMIT};
 
 use crate::support::assert_contains;
 
-/// Runs `libra` in an empty folder, and checks its exit code. Returns what it has printed.
+/// Runs `libra` in an empty directory, and checks its exit code. Returns what it has printed.
 fn run(line: &str, variables: &[(&str, &str)], code: i32) -> Result<String> {
     let dir = tempfile::tempdir()?;
     let output = Command::new(libra_binary()?)
@@ -79,7 +79,7 @@ async fn the_health_command_says_what_the_actuator_says() -> Result<()> {
     let variables = [
         ("LIBRA_URL", url),
         ("SSL_CERT_FILE", "no-such-file"),
-        ("SSL_CERT_DIR", "no-such-folder"),
+        ("SSL_CERT_DIR", "no-such-directory"),
     ];
     for line in ["health", "top", "sql -e "] {
         run(line, &variables, 0)?;

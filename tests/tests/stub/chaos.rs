@@ -9,7 +9,7 @@ use libra_tests::scenarios;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_libra-chaos");
 
-/// Runs a scenario, which must pass. Returns the folder with its report and histories.
+/// Runs a scenario, which must pass. Returns the directory with its report and histories.
 fn run(name: &str, line: &str) -> Result<PathBuf> {
     let report = Path::new(env!("CARGO_TARGET_TMPDIR"))
         .join("chaos")

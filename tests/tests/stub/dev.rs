@@ -27,21 +27,21 @@ struct Dev {
     log: PathBuf,
 }
 
-fn start_dev(folder: &TempDir, name: &str, arguments: &[&str]) -> Result<Dev> {
-    let cache = folder.path().join("cache");
-    start_dev_with_cache(folder, name, arguments, Some(&cache))
+fn start_dev(directory: &TempDir, name: &str, arguments: &[&str]) -> Result<Dev> {
+    let cache = directory.path().join("cache");
+    start_dev_with_cache(directory, name, arguments, Some(&cache))
 }
 
-/// Starts `libra dev`. `cache` is its cache folder, `None` = that of the machine.
+/// Starts `libra dev`. `cache` is its cache directory, `None` = that of the machine.
 fn start_dev_with_cache(
-    folder: &TempDir,
+    directory: &TempDir,
     name: &str,
     arguments: &[&str],
     cache: Option<&Path>,
 ) -> Result<Dev> {
     let mut command = Command::new(built_binary("libra")?);
     command
-        .current_dir(folder.path())
+        .current_dir(directory.path())
         .arg("dev")
         .args(arguments);
     // Free ports: tests run side by side.
@@ -56,7 +56,7 @@ fn start_dev_with_cache(
     }
     command.envs(Timings::Patient.variables().iter().copied());
     command.envs(cache.map(|cache| (CACHE_VARIABLE, cache)));
-    let log = folder.path().join(format!("{name}.log"));
+    let log = directory.path().join(format!("{name}.log"));
     let process = GroupProcess::start("libra dev", command, &log)?;
     Ok(Dev { process, log })
 }
@@ -126,7 +126,7 @@ fn nodes(first: u16) -> Result<Vec<Api>> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result<()> {
-    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let (port, grpc) = (free_ports(NODES)?, free_ports(NODES)?);
     let first = port.to_string();
     let grpc = format!("libra.node.grpc=127.0.0.1:{grpc}");
@@ -142,7 +142,7 @@ async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result
         "--spark-remote",
         stub.connection_string(),
     ];
-    let mut dev1 = start_dev(&folder, "first", &arguments)?;
+    let mut dev1 = start_dev(&directory, "first", &arguments)?;
     let printed = dev1.ready().await?;
     ensure!(printed.contains("# 3 coordinators"), "{printed}");
     let pids = dev1.pids()?;
@@ -174,7 +174,7 @@ async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result
     until_ended(&pids).await?;
 
     // The next start with three nodes uses the same data. After `kill -9` of `libra dev`, its nodes end too.
-    let mut dev2 = start_dev(&folder, "second", &arguments)?;
+    let mut dev2 = start_dev(&directory, "second", &arguments)?;
     dev2.ready().await?;
     for api in nodes(port)? {
         api.statement("job-1").await?;
@@ -186,7 +186,7 @@ async fn three_nodes_serve_with_prefixed_logs_and_end_with_libra_dev() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in() -> Result<()> {
-    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let port = free_ports(NODES)?;
     let _taken = std::net::TcpListener::bind(("127.0.0.1", port))?;
     let first = port.to_string();
@@ -203,7 +203,7 @@ async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in(
         "--spark-remote",
         stub.connection_string(),
     ];
-    let mut dev = start_dev(&folder, "dev", &arguments)?;
+    let mut dev = start_dev(&directory, "dev", &arguments)?;
     let printed = dev.ready().await?;
     let said = format!("port {port} is taken: libra.node.http of node 1 uses ");
     ensure!(printed.contains(&said), "{printed}");
@@ -225,11 +225,11 @@ async fn a_port_that_is_taken_is_replaced_and_with_logins_it_says_how_to_log_in(
 
 #[tokio::test]
 async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_tables() -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let (port, spark) = (free_port()?.to_string(), free_port()?.to_string());
     let grpc = format!("libra.node.grpc=127.0.0.1:{}", free_port()?);
     let api = Api::new(&format!("http://127.0.0.1:{port}"))?;
-    let file = folder.path().join("libra.yml");
+    let file = directory.path().join("libra.yml");
     std::fs::write(&file, "spark.server-groups.default: {idle-minutes: 0.1}")?;
     let elastic = ["--elastic", &format!("--config={}", file.display())];
     for (name, own) in [
@@ -237,7 +237,7 @@ async fn long_real_elastic_servers_come_and_go_and_a_plain_start_has_their_table
         ("plain", &["--spark-port", &spark]),
     ] {
         let arguments = [&["--port", &port, "--set", &grpc], own].concat();
-        let mut dev = start_dev_with_cache(&folder, name, &arguments, None)?;
+        let mut dev = start_dev_with_cache(&directory, name, &arguments, None)?;
         let printed = dev.ready_within(Duration::from_secs(300)).await?;
         ensure!(
             name == "elastic" || printed.contains("Spark's web pages"),

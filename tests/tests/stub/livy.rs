@@ -343,8 +343,8 @@ async fn usual_batches_are_accepted_listed_and_found_by_name(livy: &Client) -> R
 
 /// `libra submit` uploads the program, shows its output, and has its exit code.
 async fn submit_ends_as_the_program(node: &Libra) -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let job = folder.path().join("job.py");
+    let directory = tempfile::tempdir()?;
+    let job = directory.path().join("job.py");
     std::fs::write(&job, "print(1)")?;
     let (job, url) = (job.display().to_string(), node.api.base());
     let submit = ["submit", "--url", url, &job, "--"];

@@ -87,8 +87,8 @@ async fn the_allocation_file_seeds_pools_and_warnings_are_logged_once() -> Resul
 
 #[tokio::test]
 async fn mistakes_in_the_file_stop_the_start_with_line_and_reason() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("fairscheduler.xml");
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("fairscheduler.xml");
     std::fs::write(
         &file,
         "<allocations>\n<pool name='a'>\n<weight>2.0</weight></pool></allocations>",

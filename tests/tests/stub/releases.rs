@@ -66,9 +66,9 @@ fn node_in(home: &Path) -> LibraBuilder {
         .set("libra.results.idempotency-minutes", 5_256_000)
 }
 
-/// Fills `folder` with the data, the backup and the interfaces of this build, and with the answers that it gave.
-async fn record(folder: &Path, stub: &StubProcess) -> Result<()> {
-    let mut node = node_in(folder).start().await?;
+/// Fills `directory` with the data, the backup and the interfaces of this build, and with the answers that it gave.
+async fn record(directory: &Path, stub: &StubProcess) -> Result<()> {
+    let mut node = node_in(directory).start().await?;
     let token = create_token(&node, ADMIN_TOKEN, "alice --group analysts", None).await?;
     let (alice, root) = (
         Client::with_token(&node.api, &token),
@@ -102,15 +102,15 @@ async fn record(folder: &Path, stub: &StubProcess) -> Result<()> {
     for path in READS {
         answers[path] = without(&root.get(path).await?, &VOLATILE);
     }
-    fs::write(folder.join("answers.json"), format!("{answers:#}"))?;
+    fs::write(directory.join("answers.json"), format!("{answers:#}"))?;
     fs::write(
-        folder.join("openapi.json"),
+        directory.join("openapi.json"),
         format!("{:#}", root.get("/api-docs").await?),
     )?;
     admin
         .script(&format!(
             "$ backup {}",
-            folder.join("libra.backup").display()
+            directory.join("libra.backup").display()
         ))
         .await?;
     node.stop().await?;
@@ -119,23 +119,23 @@ async fn record(folder: &Path, stub: &StubProcess) -> Result<()> {
         .current_dir(ROOT)
         .arg("-r")
         .args(sources)
-        .arg(folder))
+        .arg(directory))
 }
 
-/// Checks this build against what [`record`] has put into `folder`.
-async fn check(folder: &Path) -> Result<()> {
+/// Checks this build against what [`record`] has put into `directory`.
+async fn check(directory: &Path) -> Result<()> {
     let read = |name| {
         anyhow::Ok(serde_json::from_slice::<Value>(&fs::read(
-            folder.join(name),
+            directory.join(name),
         )?)?)
     };
     let (answers, empty) = (read("answers.json")?, tempfile::tempdir()?);
     let restored = node_in(empty.path()).start().await?;
-    let restore = format!("$ restore {} --yes", folder.join("libra.backup").display());
+    let restore = format!("$ restore {} --yes", directory.join("libra.backup").display());
     Admin::with_token(&restored, ADMIN_TOKEN)
         .until_script(&restore)
         .await?;
-    let upgraded = node_in(folder).start().await?;
+    let upgraded = node_in(directory).start().await?;
     for node in [&restored, &upgraded] {
         let root = Client::with_token(&node.api, ADMIN_TOKEN);
         for path in READS {
@@ -164,7 +164,7 @@ async fn check(folder: &Path) -> Result<()> {
     )?;
 
     keeps_api(&root.get("/api-docs").await?, &read("openapi.json")?)?;
-    let file = folder.join("application.yml").display().to_string();
+    let file = directory.join("application.yml").display().to_string();
     libra(&["serve", "--check", "--config", &file])
         .await?
         .expect(0)?;
@@ -290,12 +290,12 @@ fn an_api_may_grow_but_lose_nothing_and_require_no_more() {
 /// Also records this build, so that the next release can.
 #[tokio::test]
 async fn the_data_the_backup_and_the_api_of_each_release_still_work() -> Result<()> {
-    let (stub, folder) = (stub_with_rights().await?, tempfile::tempdir()?);
+    let (stub, directory) = (stub_with_rights().await?, tempfile::tempdir()?);
     // The archived sessions are of another Spark. With this, they are restored.
     stub.configure(json!({"keeps_state": true})).await?;
     let address = stub.connection_string().replace("sc://", "");
     tokio::spawn(forward(TcpListener::bind(SPARK).await?, address));
-    record(folder.path(), &stub).await?;
+    record(directory.path(), &stub).await?;
     let archives = Path::new(ROOT).join("tests/releases");
     let archive = archives.join(concat!(env!("CARGO_PKG_VERSION"), ".tar.gz"));
     if std::env::var_os("LIBRA_TEST_RENEW").is_some() && !archive.exists() {
@@ -310,18 +310,18 @@ async fn the_data_the_backup_and_the_api_of_each_release_still_work() -> Result<
             .args(options)
             .arg(archive)
             .arg(".")
-            .current_dir(&folder))?;
+            .current_dir(&directory))?;
     }
 
     let archives = fs::read_dir(archives)?.collect::<Result<Vec<_>, _>>()?;
     ensure!(!archives.is_empty());
     for archive in archives.iter().map(fs::DirEntry::path) {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         run(Command::new("tar")
             .arg("-xf")
             .arg(&archive)
-            .current_dir(&folder))?;
-        check(folder.path())
+            .current_dir(&directory))?;
+        check(directory.path())
             .await
             .context(archive.display().to_string())?;
     }

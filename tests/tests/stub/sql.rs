@@ -304,8 +304,8 @@ async fn the_prompt_helps_and_continues_and_ctrl_c_returns_to_it() -> Result<()>
 async fn a_long_table_opens_in_the_pager_and_a_short_one_does_not() -> Result<()> {
     let (_spark, coordinator) = one_node(&[]).await?;
     let url = coordinator.api.base();
-    let folder = tempfile::tempdir()?;
-    let pager = folder.path().join("pager");
+    let directory = tempfile::tempdir()?;
+    let pager = directory.path().join("pager");
     // This pager ends before it has read everything, like a pager that a user quits.
     std::fs::write(
         &pager,

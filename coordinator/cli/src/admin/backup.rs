@@ -131,19 +131,19 @@ async fn receive(
     }
 }
 
-fn folder_of(path: &Path) -> &Path {
+fn directory_of(path: &Path) -> &Path {
     match path.parent() {
-        Some(folder) if folder != Path::new("") => folder,
+        Some(directory) if directory != Path::new("") => directory,
         Some(_) | None => Path::new("."),
     }
 }
 
-/// Creates a temporary file in the folder of `path`. The temporary file is deleted unless [`persist`] renames it.
+/// Creates a temporary file in the directory of `path`. The temporary file is deleted unless [`persist`] renames it.
 fn temporary_file_for(path: &Path) -> Result<NamedTempFile, AdminError> {
     let mut builder = tempfile::Builder::new();
     let made = builder
         .prefix(".libra-backup-")
-        .tempfile_in(folder_of(path));
+        .tempfile_in(directory_of(path));
     made.map_err(AdminError::file("write", path))
 }
 
@@ -163,8 +163,8 @@ fn persist(temporary: NamedTempFile, path: &Path, replace: bool) -> Result<(), A
         },
         _ => AdminError::file("write", path)(error.error),
     })?;
-    let folder = File::open(folder_of(path)).and_then(|folder| folder.sync_all());
-    folder.map_err(AdminError::file("sync", path))
+    let directory = File::open(directory_of(path)).and_then(|directory| directory.sync_all());
+    directory.map_err(AdminError::file("sync", path))
 }
 
 /// Checks a whole backup file, and returns its summary. Error messages call the file `name`, not `file`.
@@ -392,8 +392,8 @@ pub(super) mod tests {
 
     #[test]
     fn a_whole_file_says_what_it_is_and_any_other_that_it_is_none() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("b");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("b");
         let check = || check(&path, &path);
         let missing = check().unwrap_err();
         assert!(matches!(missing, AdminError::File { .. }), "{missing}");
@@ -415,16 +415,16 @@ pub(super) mod tests {
         }
     }
 
-    fn files(folder: &Path) -> Vec<String> {
-        let files = std::fs::read_dir(folder).unwrap();
+    fn files(directory: &Path) -> Vec<String> {
+        let files = std::fs::read_dir(directory).unwrap();
         let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
         names.collect()
     }
 
     #[test]
     fn a_file_that_is_there_stays_unless_it_is_to_be_replaced() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("b");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("b");
         let write = |text: &str, replace| {
             let mut temporary = temporary_file_for(&path).unwrap();
             temporary.write_all(text.as_bytes()).unwrap();
@@ -436,17 +436,17 @@ pub(super) mod tests {
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "first");
         write("third", true).unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "third");
-        assert_eq!(files(folder.path()), ["b"]);
+        assert_eq!(files(directory.path()), ["b"]);
         drop(temporary_file_for(&path).unwrap());
         assert_eq!(
-            files(folder.path()),
+            files(directory.path()),
             ["b"],
             "what is not taken leaves nothing"
         );
     }
 
     #[test]
-    fn a_name_without_a_folder_is_in_this_one() {
-        assert_eq!(folder_of(Path::new("b")), Path::new("."));
+    fn a_name_without_a_directory_is_in_this_one() {
+        assert_eq!(directory_of(Path::new("b")), Path::new("."));
     }
 }

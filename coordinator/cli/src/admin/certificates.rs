@@ -38,7 +38,7 @@ const SECRET: u32 = 0o600;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CertificatesCommand {
-    /// Writes certificates of nodes and users to a folder. This command connects to no coordinator.
+    /// Writes certificates of nodes and users to a directory. This command connects to no coordinator.
     ///
     /// The first call makes two CAs, one for nodes and one for users. Later calls use them: to renew
     /// certificates, or to add some.
@@ -50,7 +50,7 @@ Example:
 
 #[derive(Debug, Args)]
 pub(super) struct CreateArguments {
-    /// The folder of the files. Keep it secret: it has the keys of the CAs.
+    /// The directory of the files. Keep it secret: it has the keys of the CAs.
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// A node's id, and the host names and IP addresses that others use for it; may be given several times.
@@ -133,7 +133,7 @@ struct Names<'a> {
     hosts: Vec<String>,
 }
 
-/// A CA that signs certificates, and the folder for its files.
+/// A CA that signs certificates, and the directory for its files.
 struct Authority<'a> {
     dir: &'a Path,
     issuer: Issuer<'static, KeyPair>,
@@ -287,11 +287,11 @@ impl WrittenFiles {
         content: &str,
         mode: u32,
     ) -> Result<(), AdminError> {
-        let folder = path.parent().unwrap_or(Path::new("."));
+        let directory = path.parent().unwrap_or(Path::new("."));
         let write = || {
             let mut new = tempfile::Builder::new()
                 .permissions(Permissions::from_mode(mode))
-                .tempfile_in(folder)?;
+                .tempfile_in(directory)?;
             new.write_all(text.as_bytes())?;
             new.persist(path).map_err(io::Error::from)
         };

@@ -112,10 +112,10 @@ fn the_table_names_every_call_once() {
 #[tokio::test]
 async fn every_command_makes_its_call() {
     let (endpoint, recorded) = server().await;
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("backup");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("backup");
     std::fs::write(&file, example()).unwrap();
-    let new = folder.path().join("new");
+    let new = directory.path().join("new");
     for (call, line) in CALLS {
         let words = line.split(' ').map(|word| match word {
             "FILE" => file.display().to_string(),

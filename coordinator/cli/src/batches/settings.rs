@@ -28,7 +28,7 @@ pub(super) struct SettingArguments {
     /// More entries for the driver's class path.
     #[arg(long, value_name = "PATH")]
     driver_class_path: Option<String>,
-    /// More folders with native libraries for the driver.
+    /// More directories with native libraries for the driver.
     #[arg(long, value_name = "PATH")]
     driver_library_path: Option<String>,
     /// The memory of each executor, such as 4g.

@@ -43,10 +43,10 @@ pub struct SubmitArguments {
     /// Jars for the driver and the executors, separated by commas.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     jars: Vec<String>,
-    /// Files for the working folder of the program and of each executor, separated by commas; `a.conf#b.conf` is named `b.conf` there.
+    /// Files for the working directory of the program and of each executor, separated by commas; `a.conf#b.conf` is named `b.conf` there.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     files: Vec<String>,
-    /// Archives to unpack in the working folders, separated by commas; `packages.tar.gz#env` is unpacked as `env`.
+    /// Archives to unpack in the working directories, separated by commas; `packages.tar.gz#env` is unpacked as `env`.
     #[arg(long, value_name = "FILES", value_delimiter = ',')]
     archives: Vec<String>,
     /// The display name of the batch [default: the name of the file].

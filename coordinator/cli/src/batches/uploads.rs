@@ -62,7 +62,7 @@ impl Uploads {
         let name = path.file_name().map(|name| name.to_string_lossy());
         let mut name = name.unwrap_or_default().into_owned();
         if name.starts_with('.') {
-            // No upload has such a name, but a file in the working folder can have it.
+            // No upload has such a name, but a file in the working directory can have it.
             if alias.is_empty() {
                 alias = format!("#{name}");
             }
@@ -142,9 +142,9 @@ mod tests {
 
     #[test]
     fn only_files_of_this_machine_are_uploaded() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             std::fs::write(&path, "x").unwrap();
             path.display().to_string()
         };
@@ -187,7 +187,7 @@ mod tests {
         }
         let error = add(&mut uploads, "/missing/x.py").unwrap_err();
         assert!(error.contains("local:/missing/x.py"), "{error}");
-        std::fs::create_dir(folder.path().join("other")).unwrap();
+        std::fs::create_dir(directory.path().join("other")).unwrap();
         let other = path("other/job.py");
         assert!(add(&mut uploads, &other).unwrap_err().contains("same name"));
     }

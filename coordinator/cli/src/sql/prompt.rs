@@ -1,4 +1,4 @@
-//! The interactive prompt. It reads lines up to a semicolon, keeps a history in the user's cache folder, and completes
+//! The interactive prompt. It reads lines up to a semicolon, keeps a history in the user's cache directory, and completes
 //! keywords.
 
 use std::path::PathBuf;
@@ -129,15 +129,15 @@ fn editor() -> rustyline::Result<Prompt> {
     Ok(editor)
 }
 
-/// The path of the file `sql_history`. It is in `$LIBRA_CACHE_DIR`, or else in `libra` below the user's cache folder.
+/// The path of the file `sql_history`. It is in `$LIBRA_CACHE_DIR`, or else in `libra` below the user's cache directory.
 fn history_file() -> Option<PathBuf> {
-    let folder = |name, below| {
+    let directory = |name, below| {
         let value = std::env::var_os(name).filter(|value| !value.is_empty())?;
         Some(PathBuf::from(value).join(below))
     };
-    let cache = folder("LIBRA_CACHE_DIR", "")
-        .or_else(|| folder("XDG_CACHE_HOME", "libra"))
-        .or_else(|| folder("HOME", ".cache/libra"))?;
+    let cache = directory("LIBRA_CACHE_DIR", "")
+        .or_else(|| directory("XDG_CACHE_HOME", "libra"))
+        .or_else(|| directory("HOME", ".cache/libra"))?;
     Some(cache.join("sql_history"))
 }
 

@@ -17,7 +17,7 @@ pub struct Node {
     /// This node's id: a number from 1, unique in the cluster.
     #[key(default = "1", one = node_id)]
     pub id: NodeId,
-    /// Folder for the Raft log, the registry and the results.
+    /// Directory for the Raft log, the registry and the results.
     #[key(default = "./data", one = path)]
     pub data_dir: PathBuf,
     /// Runs a watchdog process, which reports a crash of this node to the others at once and restarts the node.
@@ -42,7 +42,7 @@ impl Node {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Section)]
 #[key(prefix = "libra.cluster")]
 pub struct Cluster {
-    /// Name of the cluster; a node refuses a data folder of another cluster.
+    /// Name of the cluster; a node refuses a data directory of another cluster.
     #[key(default = "libra", one = label)]
     pub name: String,
     /// gRPC addresses of all nodes, this one included: {1: "host:9090", 2: …}; empty = a cluster of one.

@@ -385,8 +385,8 @@ fn later_layers_win() {
 
 #[test]
 fn paths_are_relative_to_the_file() {
-    let folder = TempDir::new().unwrap();
-    let nested = folder.path().join("conf");
+    let directory = TempDir::new().unwrap();
+    let nested = directory.path().join("conf");
     std::fs::create_dir(&nested).unwrap();
     std::fs::write(
         nested.join("my.yml"),
@@ -414,7 +414,7 @@ fn paths_are_relative_to_the_file() {
     assert_eq!(pools, ["a", "default"]);
 }
 
-/// Spark refuses relative URLs such as `file:data/x.jar`, and has another current folder.
+/// Spark refuses relative URLs such as `file:data/x.jar`, and has another current directory.
 #[test]
 fn a_relative_path_is_known_from_the_root() {
     let set = ["spark.launch.spark-home=spark", "spark.launch.jar=x.jar"];
@@ -432,8 +432,8 @@ fn a_relative_path_is_known_from_the_root() {
 
 #[test]
 fn an_allocation_file_is_read_from_a_uri_in_its_encoding_with_warnings() {
-    let folder = TempDir::new().unwrap();
-    let xml = folder.path().join("f.xml");
+    let directory = TempDir::new().unwrap();
+    let xml = directory.path().join("f.xml");
     let text = b"<?xml version='1.0' encoding='ISO-8859-1'?><!-- f\xfcr alle -->\
         <allocations><pool name='default'/><minShareTimeout/></allocations>";
     std::fs::write(&xml, text).unwrap();
@@ -455,10 +455,10 @@ fn an_allocation_file_is_read_from_a_uri_in_its_encoding_with_warnings() {
 
 #[test]
 fn no_file_is_needed_unless_named() {
-    let folder = TempDir::new().unwrap();
-    let loaded = load_from(&folder, &[], &[]).unwrap();
+    let directory = TempDir::new().unwrap();
+    let loaded = load_from(&directory, &[], &[]).unwrap();
     assert_eq!(loaded.file, None);
-    let e = load_file(folder.path().join("no.yml"));
+    let e = load_file(directory.path().join("no.yml"));
     assert!(e.unwrap_err().to_string().ends_with("no.yml"));
 }
 

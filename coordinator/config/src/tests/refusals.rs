@@ -466,11 +466,11 @@ fn values_are_shown_short_and_on_one_line() {
 
 /// The error for a configuration that names `xml` as its allocation file.
 fn refusal_with_pools(yaml: &str, xml: &str) -> String {
-    let folder = TempDir::new().unwrap();
+    let directory = TempDir::new().unwrap();
     let yaml = format!("{yaml}\nspark.config.spark.scheduler.allocation.file: f.xml");
-    std::fs::write(folder.path().join("application.yml"), yaml).unwrap();
-    std::fs::write(folder.path().join("f.xml"), xml).unwrap();
-    load_from(&folder, &[], &[]).unwrap_err()
+    std::fs::write(directory.path().join("application.yml"), yaml).unwrap();
+    std::fs::write(directory.path().join("f.xml"), xml).unwrap();
+    load_from(&directory, &[], &[]).unwrap_err()
 }
 
 #[test]
@@ -497,13 +497,13 @@ fn mistakes_of_both_files_are_one_message() {
 
 #[test]
 fn an_unreadable_file_is_refused() {
-    let folder = TempDir::new().unwrap();
+    let directory = TempDir::new().unwrap();
     let load = |path| load_file(path).unwrap_err().to_string();
-    assert!(load(folder.path().to_owned()).starts_with("cannot read the configuration"));
-    let binary = folder.path().join("binary.yml");
+    assert!(load(directory.path().to_owned()).starts_with("cannot read the configuration"));
+    let binary = directory.path().join("binary.yml");
     std::fs::write(&binary, [0xff, 0xfe, 0x00]).unwrap();
     assert!(load(binary).starts_with("cannot read the configuration"));
-    let huge = folder.path().join("huge.yml");
+    let huge = directory.path().join("huge.yml");
     std::fs::write(&huge, vec![b'#'; 2 << 20]).unwrap();
     assert!(load(huge).contains("allowed: 1048576"));
 }

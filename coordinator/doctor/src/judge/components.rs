@@ -39,7 +39,7 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                 Severity::Problem,
                 Some(node.id()),
                 format!("it cannot write its audit log {}, so audit records are lost: {}", detail("path"), detail("error")),
-                "create the folder, give the node's user write access, or free disk space. Logging then resumes",
+                "create the directory, give the node's user write access, or free disk space. Logging then resumes",
             );
         }
     }

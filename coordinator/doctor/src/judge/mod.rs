@@ -1,6 +1,6 @@
 //! Derives the findings of `libra admin doctor` from facts about the cluster.
 //!
-//! PURE: facts in, findings out. All thresholds are defined in this folder.
+//! PURE: facts in, findings out. All thresholds are defined in this directory.
 //!
 //! **Invariant:** each finding describes the problem, the affected node, and what to do next.
 

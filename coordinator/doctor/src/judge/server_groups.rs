@@ -95,14 +95,14 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) {
                  (deploy/docs/catalog.md)",
             );
         }
-        if group.lacks_shared_folder {
+        if group.lacks_shared_directory {
             add(
                 Severity::Warning,
                 format!(
-                    "the server group {name} has no shared folder, so a session with uploads or secrets prevents its \
+                    "the server group {name} has no shared directory, so a session with uploads or secrets prevents its \
                      server from stopping"
                 ),
-                "set spark.catalog.warehouse, or spark.libra.sharedFolder in the group's config, to a folder that all servers reach",
+                "set spark.catalog.warehouse, or spark.libra.sharedDirectory in the group's config, to a directory that all servers reach",
             );
         }
     }

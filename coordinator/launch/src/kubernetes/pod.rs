@@ -21,8 +21,8 @@ pub(super) const APPLICATION_LABEL: &str = "spark-app-selector";
 /// The annotation with the name of the driver's container. A service mesh may put its own container first.
 pub(super) const MAIN_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 const SPARK_HOME: &str = "/opt/spark";
-/// The folder and the name of the file with a server's settings. It comes from the config map with the pod's name.
-const SETTINGS_FOLDER: &str = "/opt/spark/conf";
+/// The directory and the name of the file with a server's settings. It comes from the config map with the pod's name.
+const SETTINGS_DIRECTORY: &str = "/opt/spark/conf";
 pub(super) const SETTINGS_FILE: &str = "spark.properties";
 pub(super) const VOLUMES: &str = "spark.kubernetes.driver.volumes.";
 pub(super) const CONTAINER: &str = "spark-kubernetes-driver";
@@ -199,15 +199,15 @@ impl Pod {
 
     /// Starts the server as `spark-submit` would, so that the same images work.
     fn run_server(&mut self, driver: &Driver) -> Result<(), String> {
-        let file = format!("{SETTINGS_FOLDER}/{SETTINGS_FILE}");
+        let file = format!("{SETTINGS_DIRECTORY}/{SETTINGS_FILE}");
         let mut command = vec!["driver", "--properties-file", &file];
         command.extend(["--class", SERVER_CLASS, &driver.jar]);
         command.extend(driver.arguments.iter().map(String::as_str));
         self.container["args"] = command.into();
         let source = json!({ "name": name(&driver.spec) });
-        let mount = json!({ "mountPath": SETTINGS_FOLDER });
+        let mount = json!({ "mountPath": SETTINGS_DIRECTORY });
         self.mount("spark-conf-volume-driver", "configMap", source, mount);
-        self.add_variable("SPARK_CONF_DIR", SETTINGS_FOLDER);
+        self.add_variable("SPARK_CONF_DIR", SETTINGS_DIRECTORY);
         self.add_scratch_space();
         self.set_resources(&driver.spec, 0)
     }

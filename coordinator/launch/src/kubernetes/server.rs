@@ -124,7 +124,7 @@ impl Kubernetes {
 
     /// The driver's configuration files by name: its settings, and this machine's files such as `core-site.xml`.
     fn conf_files(&self, conf: &Conf) -> Conf {
-        let files = entries(&self.host.conf_folder()).filter_map(|path| {
+        let files = entries(&self.host.conf_directory()).filter_map(|path| {
             let name = path.file_name()?.to_str()?.to_owned();
             let is_needed = name != "spark-defaults.conf" && !name.ends_with(".template");
             // Like `spark-submit`, this leaves out what is not text.

@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::{Stream, TryStreamExt as _};
-use libra_front::tls::Peer;
-use libra_front::{Access, Failure, Front};
+use libra_middleware::tls::Peer;
+use libra_middleware::{Access, Failure, Middleware};
 use libra_service::{Caller, Claims, Credentials, ErrorCode, Purpose, ServiceError};
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -83,7 +83,7 @@ pub(super) struct Call {
 impl Call {
     /// Authenticates the caller, and checks its role.
     pub(super) async fn of<T>(
-        front: &Front,
+        middleware: &Middleware,
         operation: &'static str,
         kind: CallKind,
         role: RequiredRole,
@@ -91,7 +91,7 @@ impl Call {
     ) -> Result<Self, Status> {
         let client = request.extensions().get::<Peer>().cloned();
         Self::authenticate(
-            front,
+            middleware,
             operation,
             kind,
             role,
@@ -103,7 +103,7 @@ impl Call {
 
     /// Does the work of [`Self::of`]. This function is not generic, so it is compiled only once.
     async fn authenticate(
-        front: &Front,
+        middleware: &Middleware,
         operation: &'static str,
         kind: CallKind,
         role: RequiredRole,
@@ -131,11 +131,11 @@ impl Call {
             certificate: certificate.clone(),
             resource: None,
         };
-        let access = front
+        let access = middleware
             .access_for(purpose, operation, &client, credentials)
             .await;
         // A call can be forwarded to another node, which would see only the credential.
-        let access = match [libra_front::USER, "doas"]
+        let access = match [libra_middleware::USER, "doas"]
             .into_iter()
             .find_map(|it| Some((it, metadata.get(it)?)))
         {

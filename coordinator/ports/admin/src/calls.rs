@@ -75,7 +75,7 @@ macro_rules! calls {
                 request: Request<$request>,
             ) -> Result<Response<$response>, Status> {
                 let name = concat!("Admin/", stringify!($name));
-                let call = Call::of(&self.front, name, CallKind::$kind, RequiredRole::$role, &request).await?;
+                let call = Call::of(&self.middleware, name, CallKind::$kind, RequiredRole::$role, &request).await?;
                 let ($caller, $message) = (call.caller(), request.into_inner());
                 // Some rows do not use the request.
                 let _ = &$message;
@@ -179,7 +179,7 @@ calls! {
         &self,
         request: Request<ClusterStatusRequest>,
     ) -> Result<Response<ClusterStatusResponse>, Status> {
-        let call = Call::of(&self.front, "Admin/cluster_status", CallKind::Diagnoses, RequiredRole::User, &request).await?;
+        let call = Call::of(&self.middleware, "Admin/cluster_status", CallKind::Diagnoses, RequiredRole::User, &request).await?;
         let work = self.cluster_status(&call, request.into_inner());
         Ok(Response::new(call.run(work).await?))
     }
@@ -191,7 +191,7 @@ calls! {
         &self,
         request: Request<WatchEventsRequest>,
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
-        let call = Call::of(&self.front, "Admin/watch_events", CallKind::Reads, RequiredRole::Observer, &request).await?;
+        let call = Call::of(&self.middleware, "Admin/watch_events", CallKind::Reads, RequiredRole::Observer, &request).await?;
         let work = self.watch_events(call.caller(), request.into_inner());
         let events = call.run(work).await?;
         Ok(Response::new(call.stream(events)))
@@ -201,7 +201,7 @@ calls! {
         &self,
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        let call = Call::of(&self.front, "Admin/backup", CallKind::BacksUp, RequiredRole::Admin, &request).await?;
+        let call = Call::of(&self.middleware, "Admin/backup", CallKind::BacksUp, RequiredRole::Admin, &request).await?;
         let parts = call.run(self.backup(call.caller(), request.into_inner())).await?;
         Ok(Response::new(call.stream(parts)))
     }
@@ -210,7 +210,7 @@ calls! {
         &self,
         request: Request<Streaming<RestoreRequest>>,
     ) -> Result<Response<RestoreResponse>, Status> {
-        let call = Call::of(&self.front, "Admin/restore", CallKind::Restores, RequiredRole::Admin, &request).await?;
+        let call = Call::of(&self.middleware, "Admin/restore", CallKind::Restores, RequiredRole::Admin, &request).await?;
         let work = Box::pin(self.restore(call.caller(), request.into_inner()));
         Ok(Response::new(call.run(work).await?))
     }

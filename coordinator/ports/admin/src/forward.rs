@@ -1,6 +1,6 @@
 //! Forwards calls that another node must answer. A call is forwarded at most once.
 
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::admin::admin_client::AdminClient;
 use libra_proto::types::NodeId;
 use libra_service::{ErrorCode, ServiceError};

@@ -22,7 +22,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use libra_front::Front;
+use libra_middleware::Middleware;
 use libra_proto::admin::admin_server::{AdminServer, SERVICE_NAME};
 use libra_service::{
     AuthService, BatchService, ClusterService, Core, PoolService, ResultService, RightsService,
@@ -55,16 +55,16 @@ pub struct Services {
 /// The operators' service of this node. Cheap to clone.
 #[derive(Clone)]
 pub struct AdminService {
-    front: Front,
+    middleware: Middleware,
     services: Services,
     peers: Peers,
 }
 
 impl AdminService {
-    pub fn new(front: Front, services: Services, peers: Peers) -> Self {
+    pub fn new(middleware: Middleware, services: Services, peers: Peers) -> Self {
         Self {
             services,
-            front,
+            middleware,
             peers,
         }
     }

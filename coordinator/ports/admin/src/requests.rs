@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use futures::{Stream, StreamExt};
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::admin::{StatementFilter as FilterMessage, *};
 use libra_proto::events::EventKind;
 use libra_proto::registry::{GrantChange, PoolRecord};

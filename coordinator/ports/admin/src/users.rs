@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::admin::*;
 use libra_service::{Caller, NewToken};
 

@@ -11,8 +11,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use libra_actors::spark::{POOL_HEADER, SparkErrorKind, USER_HEADER, classify};
-use libra_front::{
-    Access, Failure, Front, SESSION, claimed_user, named_pool, parse_header, until_sent,
+use libra_middleware::{
+    Access, Failure, Middleware, SESSION, claimed_user, named_pool, parse_header, until_sent,
 };
 use libra_proto::registry::StatementAccess;
 
@@ -42,7 +42,7 @@ use crate::Services;
 /// The Spark Connect service of this node. A handle, cheap to clone.
 #[derive(Clone)]
 pub(super) struct Connect {
-    pub(super) front: Front,
+    pub(super) middleware: Middleware,
     pub(super) services: Services,
     pub(super) upstreams: Upstreams,
     pub(super) operations: Arc<Operations>,
@@ -124,7 +124,7 @@ impl Connect {
     /// Handles one call, which is aborted when the caller's credential becomes invalid.
     pub(super) async fn handle(self, request: http::Request<Body>) -> http::Response<Body> {
         let (parts, body) = request.into_parts();
-        let access = self.front.driver_access(&parts).await;
+        let access = self.middleware.driver_access(&parts).await;
         let response = Box::pin(self.try_handle(parts, body, &access));
         let response = access.run_while_valid(true, response).await;
         match response.unwrap_or_else(|error| Err(error.into())) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use http_body_util::BodyExt as _;
 use libra_actors::spark::{MAX_OPERATION_START_TIME, SparkError, SparkErrorKind, classify};
-use libra_front::{Failure, named_pool, statement_tags};
+use libra_middleware::{Failure, named_pool, statement_tags};
 use libra_proto::registry::{StatementRecord, StatementState, Written};
 use libra_proto::spark::release_execute_request::Release;
 use libra_proto::spark::{ReattachExecuteRequest, ReleaseExecuteRequest, ReleaseExecuteResponse};

@@ -8,7 +8,7 @@ use futures::stream;
 use http::{HeaderMap, HeaderValue};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_service::{Held, Holder, Limit};
 use tonic::Status;
 use tonic::body::Body;

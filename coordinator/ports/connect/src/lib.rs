@@ -39,8 +39,8 @@ use call::Connect;
 use libra_actors::Dial;
 use libra_actors::spark::ClientOptions;
 use libra_config::Port;
-use libra_front::tls::Connections;
-use libra_front::{Front, PortServer, grpc_routes, serve_grpc};
+use libra_middleware::tls::Connections;
+use libra_middleware::{Middleware, PortServer, grpc_routes, serve_grpc};
 use libra_service::{
     AuthService, Core, OperationService, PoolService, RightsService, ServerService, SessionService,
 };
@@ -74,7 +74,7 @@ pub struct Services {
 /// Serves clients until `closing` is cancelled.
 pub fn start(
     connections: Connections,
-    front: Front,
+    middleware: Middleware,
     services: Services,
     live: LiveStatuses,
     dial: Dial,
@@ -89,7 +89,7 @@ pub fn start(
         upstreams: Upstreams::new(services.clone(), options),
         operations: Arc::new(Operations::new(services.clone(), live)),
         services,
-        front,
+        middleware,
     };
     let close_idle = connect.upstreams.clone().close_idle();
     let sync = connect.operations.clone().sync_with_registry();

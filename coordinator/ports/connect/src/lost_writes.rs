@@ -3,7 +3,7 @@
 use std::error::Error as _;
 use std::time::Duration;
 
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::registry::{StatementRecord, Written};
 use libra_proto::spark::execute_plan_response::{ResponseType, ResultComplete, SqlCommandResult};
 use libra_proto::spark::relation::RelType;

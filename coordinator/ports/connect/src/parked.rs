@@ -1,7 +1,7 @@
 //! Calls that Libra answers without Spark. A client that only cleans up must not start a server, or wait for one.
 
 use bytes::Bytes;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::spark::execute_plan_response::{ResponseType, ResultComplete};
 use libra_proto::spark::interrupt_request::Interrupt;
 use libra_proto::spark::release_execute_request::Release;

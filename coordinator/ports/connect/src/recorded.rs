@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::spark::ConfigRequest;
 use libra_proto::spark::config_request::operation::OpType;
 use libra_proto::types::{cannot_set, is_job_property};

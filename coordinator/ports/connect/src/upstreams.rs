@@ -8,7 +8,7 @@ use std::time::Duration;
 use libra_actors::spark::{
     Client, ClientOptions, SparkError, SparkSession, supports_operation_status,
 };
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::registry::{
     Incarnation, SessionRecord, SessionState, SessionStateChange, StatementRecord,
 };

@@ -2,8 +2,8 @@
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
-use libra_front::tls::Peer;
-use libra_front::{
+use libra_middleware::tls::Peer;
+use libra_middleware::{
     Access, SESSION, authorization, login_name, named_pool, parse_header, statement_tags,
     wants_reuse,
 };

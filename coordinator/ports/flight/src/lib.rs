@@ -42,8 +42,8 @@ use tower::Service as _;
 
 use call::Call;
 use libra_config::Port;
-use libra_front::tls::Connections;
-use libra_front::{Access, Front, PortServer, counted, grpc_routes, serve_grpc, until_sent};
+use libra_middleware::tls::Connections;
+use libra_middleware::{Access, Middleware, PortServer, counted, grpc_routes, serve_grpc, until_sent};
 use libra_service::{
     AuthService, Core, Limit, PoolService, ResultService, ServiceError, SessionService,
     StatementService,
@@ -68,13 +68,13 @@ pub struct Services {
 /// Starts the Flight SQL server, and returns at once. The server runs until `closing` is cancelled.
 pub fn start(
     connections: Connections,
-    front: Front,
+    middleware: Middleware,
     services: Services,
     closing: CancellationToken,
 ) -> PortServer {
     let header_bytes = services.core.options().config.limits.header_bytes;
     let routes = grpc_routes(FlightServiceServer::<Call>::NAME, move |request| {
-        handle(front.clone(), services.clone(), request)
+        handle(middleware.clone(), services.clone(), request)
     });
     let served = serve_grpc(
         Port::Flight,
@@ -88,9 +88,9 @@ pub fn start(
 }
 
 /// Authenticates a call, and answers it.
-async fn handle(front: Front, services: Services, request: Request<Body>) -> Response<Body> {
+async fn handle(middleware: Middleware, services: Services, request: Request<Body>) -> Response<Body> {
     let (parts, body) = request.into_parts();
-    let access = front.driver_access(&parts).await;
+    let access = middleware.driver_access(&parts).await;
     let response = try_handle(services, &access, parts, body).await;
     response.unwrap_or_else(|error| access.driver_status(error.into()).into_http())
 }

@@ -12,7 +12,7 @@ use arrow_flight::{FlightDescriptor, FlightEndpoint, FlightInfo, Ticket};
 use arrow_schema::{DataType, Field, Schema, SchemaRef};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use libra_api::SubmitRequest;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::sql::quoted;
 use libra_service::{SHOW_METADATA, ServiceError};
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use libra_api::SubmitRequest;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use prost::{Message, Oneof};
 
 use super::call::Call;

@@ -15,7 +15,7 @@ use arrow_schema::Schema;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use libra_api::SubmitRequest;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::registry::StatementState;
 use libra_proto::types::JobId;
 use prost::Message;

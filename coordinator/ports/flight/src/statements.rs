@@ -11,7 +11,7 @@ use arrow_schema::Schema;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use libra_api::SubmitRequest;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use libra_proto::registry::StatementSource;
 use libra_proto::types::{ErrorClass, JobId};
 use libra_service::{

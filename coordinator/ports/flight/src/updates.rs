@@ -1,7 +1,7 @@
 //! Statements that change data.
 
 use libra_api::SubmitRequest;
-use libra_front::Failure;
+use libra_middleware::Failure;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 

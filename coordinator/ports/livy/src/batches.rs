@@ -7,7 +7,7 @@ use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Batch, BatchState, SubmitBatchRequest};
-use libra_front::gateway_keys::meaning;
+use libra_middleware::gateway_keys::meaning;
 use libra_proto::types::BatchId;
 use libra_service::{BatchFilter, BatchSubmission, ErrorCode, ServiceError};
 use serde_json::{Value, json};

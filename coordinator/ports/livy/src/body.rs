@@ -1,7 +1,7 @@
 //! Reads the bodies of requests.
 
 use axum::extract::{FromRequest, Request};
-use libra_front::read_body;
+use libra_middleware::read_body;
 use libra_service::ServiceError;
 use serde::de::DeserializeOwned;
 

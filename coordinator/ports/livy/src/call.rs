@@ -9,9 +9,9 @@ use axum::response::{IntoResponse, Response};
 use futures::FutureExt as _;
 use http::request::Parts;
 use http::{Method, header};
-use libra_front::tls::Peer;
-use libra_front::{
-    Access, ForeignUsers, Front, LEADER_WAIT, authorization, check_header_size, check_query,
+use libra_middleware::tls::Peer;
+use libra_middleware::{
+    Access, ForeignUsers, Middleware, LEADER_WAIT, authorization, check_header_size, check_query,
     login_name, named_pool, named_user, proxied_user, statement_tags, wants_reuse,
     with_leader_wait,
 };
@@ -69,17 +69,17 @@ impl Call {
 
 /// Authenticates a request, and lets it pass to its route. The last middleware before the routes.
 pub(crate) async fn around(
-    State(front): State<Front>,
+    State(middleware): State<Middleware>,
     State(services): State<Services>,
     request: Request,
     next: Next,
 ) -> Response {
-    let next = |request| check_and_run(&front, services, request, next);
-    front.negotiate(request, LEADER_WAIT, next).await
+    let next = |request| check_and_run(&middleware, services, request, next);
+    middleware.negotiate(request, LEADER_WAIT, next).await
 }
 
 async fn check_and_run(
-    front: &Front,
+    middleware: &Middleware,
     services: Services,
     request: Request,
     next: Next,
@@ -89,10 +89,10 @@ async fn check_and_run(
     let request = Request::from_parts(parts.clone(), body);
     let header_bytes = services.core.options().config.limits.header_bytes;
     let checked =
-        check_header_size(&parts.headers, header_bytes).and_then(|()| front.check_page(&request));
+        check_header_size(&parts.headers, header_bytes).and_then(|()| middleware.check_page(&request));
     let access = match checked {
-        Ok(()) => authenticate(front, &operation, &parts).await,
-        Err(error) => front.no_access(operation, Peer::of(&parts).address, error),
+        Ok(()) => authenticate(middleware, &operation, &parts).await,
+        Err(error) => middleware.no_access(operation, Peer::of(&parts).address, error),
     };
     let response = handle(&services, &access, request, next).await;
     let response = response.unwrap_or_else(|error| Refusal::from(error).into_response());
@@ -110,7 +110,7 @@ async fn check_and_run(
     response
 }
 
-async fn authenticate(front: &Front, operation: &str, request: &Parts) -> Access {
+async fn authenticate(middleware: &Middleware, operation: &str, request: &Parts) -> Access {
     let (peer, headers) = (Peer::of(request), &request.headers);
     // Browsers add a certificate or a password also to requests from pages of other web sites.
     let is_from_page = headers.contains_key(header::ORIGIN);
@@ -121,7 +121,7 @@ async fn authenticate(front: &Front, operation: &str, request: &Parts) -> Access
         resource: None,
     };
     let named = named_user(headers, &request.uri);
-    front
+    middleware
         .access_with_retries(operation, &peer, credentials, named, true)
         .await
 }

@@ -31,8 +31,8 @@ use axum::extract::FromRef;
 use axum::middleware::from_fn_with_state;
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use libra_front::tls::Connections;
-use libra_front::{Front, HttpServerOptions, PortServer, serve_http};
+use libra_middleware::tls::Connections;
+use libra_middleware::{Middleware, HttpServerOptions, PortServer, serve_http};
 use libra_service::{
     AuthService, BatchService, Core, ErrorCode, PoolService, ResultService, ServiceError,
     SessionService, StatementService,
@@ -66,7 +66,7 @@ pub struct Services {
 /// Serves clients until `closing` is cancelled.
 pub fn start(
     connections: Connections,
-    front: Front,
+    middleware: Middleware,
     services: Services,
     closing: CancellationToken,
 ) -> PortServer {
@@ -78,7 +78,7 @@ pub fn start(
     };
     let served = serve_http(
         connections,
-        router(front, services),
+        router(middleware, services),
         options,
         closing.clone(),
     );
@@ -88,14 +88,14 @@ pub fn start(
 /// What the routes share.
 #[derive(Clone, FromRef)]
 struct Livy {
-    front: Front,
+    middleware: Middleware,
     services: Services,
     logs: Logs,
 }
 
-fn router(front: Front, services: Services) -> Router {
+fn router(middleware: Middleware, services: Services) -> Router {
     let livy = Livy {
-        front,
+        middleware,
         services,
         logs: Logs::default(),
     };

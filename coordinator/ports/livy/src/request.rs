@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use libra_front::gateway_keys::{Meaning, check_same_user, plain_key};
+use libra_middleware::gateway_keys::{Meaning, check_same_user, plain_key};
 use libra_service::{ErrorCode, ServiceError};
 use serde::Deserialize;
 use serde_json::{Number, Value, json};
@@ -231,7 +231,7 @@ mod tests {
         assert!(session.other.check(&["heartbeatTimeoutInSecond"]).is_err());
         let conf = session
             .resources
-            .conf("ann", libra_front::gateway_keys::meaning)
+            .conf("ann", libra_middleware::gateway_keys::meaning)
             .unwrap();
         let conf: Vec<_> = conf.iter().map(|(k, v)| format!("{k}={v}")).collect();
         assert_eq!(

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
-use libra_front::gateway_keys::meaning_at_open;
+use libra_middleware::gateway_keys::meaning_at_open;
 use libra_proto::admin::SessionState;
 use libra_proto::registry::{LivySession, SessionRecord};
 use libra_proto::secrets;

@@ -7,7 +7,7 @@ use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
 use libra_api::{Statement, SubmitRequest};
-use libra_front::gateway_keys::{Meaning, check_same_user, meaning, setting_of};
+use libra_middleware::gateway_keys::{Meaning, check_same_user, meaning, setting_of};
 use libra_proto::registry::{StatementSource, StatementState};
 use libra_proto::types::{JobId, SessionId};
 use libra_service::{

@@ -187,7 +187,7 @@ async fn file_of_batch(
 
 async fn plugin(State(api): State<Api>) -> Response {
     let config = api.services().core.config();
-    let jar = plugin::offered_jar(&plugin::folder(&config));
+    let jar = plugin::offered_jar(&plugin::directory(&config));
     match tokio::fs::read(jar).await {
         Ok(jar) => ([(header::CONTENT_TYPE, "application/java-archive")], jar).into_response(),
         Err(_) => Problem::of_status(StatusCode::NOT_FOUND).into_response(),

@@ -40,11 +40,11 @@ pub fn accept(bytes: &[u8]) {
         return;
     };
     let mut all = HeaderMap::new();
-    for name in [libra_front::USER, headers::IDEMPOTENCY_KEY] {
+    for name in [libra_middleware::USER, headers::IDEMPOTENCY_KEY] {
         all.insert(name, value.clone());
     }
     all.insert(header::ACCEPT, value);
     let _ = negotiate(&all, &[JSON, CSV, ARROW]);
-    let _ = libra_front::named_user(&all, &Uri::default());
+    let _ = libra_middleware::named_user(&all, &Uri::default());
     let _ = headers::idempotency_key(&all);
 }

@@ -31,10 +31,10 @@ pub use options::HttpOptions;
 pub use router::router;
 use router::router_with;
 
-use libra_front::Front;
-use libra_front::PortServer;
-use libra_front::serve_http;
-use libra_front::tls::Connections;
+use libra_middleware::Middleware;
+use libra_middleware::PortServer;
+use libra_middleware::serve_http;
+use libra_middleware::tls::Connections;
 use libra_service::{
     AuthService, BatchService, Caller, ClusterService, Core, Held, Limit, PoolService,
     ResultService, RightsService, ServerService, ServiceError, SessionService, StatementService,
@@ -63,12 +63,12 @@ pub struct Services {
 /// Starts the REST server.
 pub fn start(
     connections: Connections,
-    front: Front,
+    middleware: Middleware,
     services: Services,
     options: HttpOptions,
     metrics: Metrics,
 ) -> PortServer {
-    let router = router_with(Api::new(front, services, options.clone(), metrics));
+    let router = router_with(Api::new(middleware, services, options.clone(), metrics));
     let closing = CancellationToken::new();
     let served = serve_http(connections, router, options.server(), closing.clone());
     PortServer::start(closing, options.shutdown_grace + END_MARGIN, served)
@@ -81,16 +81,16 @@ pub struct Api {
 }
 
 struct Inner {
-    front: Front,
+    middleware: Middleware,
     services: Services,
     options: HttpOptions,
     metrics: Metrics,
 }
 
 impl Api {
-    fn new(front: Front, services: Services, options: HttpOptions, metrics: Metrics) -> Self {
+    fn new(middleware: Middleware, services: Services, options: HttpOptions, metrics: Metrics) -> Self {
         let inner = Inner {
-            front,
+            middleware,
             services,
             options,
             metrics,
@@ -100,8 +100,8 @@ impl Api {
         }
     }
 
-    pub(crate) fn front(&self) -> &Front {
-        &self.inner.front
+    pub(crate) fn middleware(&self) -> &Middleware {
+        &self.inner.middleware
     }
 
     pub fn services(&self) -> &Services {

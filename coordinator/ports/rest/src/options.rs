@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use libra_front::HttpServerOptions;
+use libra_middleware::HttpServerOptions;
 
 /// Limits and switches of the REST server.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::{get, post};
 use http::StatusCode;
-use libra_front::Front;
+use libra_middleware::Middleware;
 use tower_http::compression::CompressionLayer;
 
 use super::layers::{authenticate, compress, cors, limits, observe, pages, problems, stale, trace};
@@ -19,12 +19,12 @@ use crate::{Services, console};
 /// Creates the routes of a node, with their own metrics.
 pub fn router(services: Services, options: HttpOptions) -> Router {
     let metrics = Metrics::default();
-    let front = Front::new(
+    let middleware = Middleware::new(
         services.core.clone(),
         services.auth.clone(),
         metrics.registry(),
     );
-    router_with(Api::new(front, services, options, metrics))
+    router_with(Api::new(middleware, services, options, metrics))
 }
 
 /// Creates the routes of a node, with metrics that other parts of the node share.

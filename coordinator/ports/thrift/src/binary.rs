@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::{Bytes, BytesMut};
-use libra_front::tls::Connection;
-use libra_front::{LEADER_WAIT, parse_user};
+use libra_middleware::tls::Connection;
+use libra_middleware::{LEADER_WAIT, parse_user};
 use libra_service::{Claims, ErrorCode, Held, Holder, Limit, ServiceError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -185,10 +185,10 @@ impl Transport {
 
     /// Checks the client's ticket, and agrees on a protection.
     async fn negotiate(&mut self) -> Result<Claims, End> {
-        let (front, core) = (self.thrift.front.clone(), self.thrift.services.core.clone());
+        let (middleware, core) = (self.thrift.middleware.clone(), self.thrift.services.core.clone());
         let token = self.read_sasl().await?.into();
-        let accepted = front.accept_ticket(token, LEADER_WAIT).await?;
-        let user = front.user_of_principal(&accepted.client)?;
+        let accepted = middleware.accept_ticket(token, LEADER_WAIT).await?;
+        let user = middleware.user_of_principal(&accepted.client)?;
         if !accepted.reply.is_empty() {
             self.write(&[&[OK][..], &frame(&accepted.reply)].concat())
                 .await?;
@@ -203,7 +203,7 @@ impl Transport {
         let acts_for = choice.authorization_id;
         if !acts_for.is_empty() {
             let named = if acts_for.contains('@') {
-                front.user_of_principal(acts_for)
+                middleware.user_of_principal(acts_for)
             } else {
                 parse_user("authzid", acts_for)
             };

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use libra_front::tls::Peer;
-use libra_front::{Access, ForeignUsers, Front, login_name};
+use libra_middleware::tls::Peer;
+use libra_middleware::{Access, ForeignUsers, Middleware, login_name};
 use libra_proto::registry::{StatementRecord, StatementState};
 use libra_proto::types::{JobId, UserName};
 use libra_service::{Caller, Credentials, ErrorCode, Held, Limit, ServiceError};
@@ -21,7 +21,7 @@ const LOGIN: &str = "login";
 /// The Thrift service of this node. A handle, cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Thrift {
-    pub(crate) front: Front,
+    pub(crate) middleware: Middleware,
     pub(crate) services: Services,
     pub(crate) readers: Arc<Readers>,
     /// The lines of each statement's log that this node has sent.
@@ -76,7 +76,7 @@ impl Thrift {
         let is_new_client = method == LOGIN && sender.sessions.is_some();
         let named = sender.named.clone().filter(|_| method != LOGIN).transpose();
         let operation = format!("Thrift/{method}");
-        self.front
+        self.middleware
             .access_with_retries(&operation, &sender.peer, credentials, named, !is_new_client)
             .await
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use libra_front::{LEADER_WAIT, RETRY_EVERY, with_leader_wait};
+use libra_middleware::{LEADER_WAIT, RETRY_EVERY, with_leader_wait};
 use libra_proto::registry::Cursor;
 use libra_proto::types::JobId;
 use libra_service::{ErrorCode, ServiceError, StatementSnapshot};

@@ -32,8 +32,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::channel::mpsc;
-use libra_front::tls::Connections;
-use libra_front::{Front, HttpServerOptions, PortServer, serve_http};
+use libra_middleware::tls::Connections;
+use libra_middleware::{Middleware, HttpServerOptions, PortServer, serve_http};
 use libra_service::{
     AuthService, Core, PoolService, ResultService, SessionService, StatementService,
 };
@@ -59,7 +59,7 @@ pub struct Services {
 /// Serves clients until `closing` is cancelled.
 pub fn start(
     mut connections: Connections,
-    front: Front,
+    middleware: Middleware,
     services: Services,
     closing: CancellationToken,
 ) -> PortServer {
@@ -70,7 +70,7 @@ pub fn start(
         shutdown_grace: SHUTDOWN_GRACE,
     };
     let thrift = Thrift {
-        front,
+        middleware,
         services,
         readers: Arc::default(),
         sent_logs: Arc::default(),

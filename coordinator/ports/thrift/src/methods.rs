@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use libra_front::with_leader_wait;
+use libra_middleware::with_leader_wait;
 use libra_service::{ErrorCode, Limit, ServiceError};
 
 use crate::call::{Call, Failure, Sender, Thrift, invalid_request};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use libra_front::kerberos::{Context, Protection};
+use libra_middleware::kerberos::{Context, Protection};
 use libra_service::{ErrorCode, ServiceError};
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;

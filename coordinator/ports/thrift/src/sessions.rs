@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use libra_api::SubmitRequest;
-use libra_front::{proxied_user, with_leader_wait};
+use libra_middleware::{proxied_user, with_leader_wait};
 use libra_proto::registry::{SessionRecord, StatementSource, ThriftSession};
 use libra_proto::sql::{KEYWORDS, quoted};
 use libra_proto::types::{JobId, SessionId};

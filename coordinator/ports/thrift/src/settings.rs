@@ -1,11 +1,11 @@
-//! The settings of a session and of a statement. [`libra_front::gateway_keys`] says what each one means.
+//! The settings of a session and of a statement. [`libra_middleware::gateway_keys`] says what each one means.
 //!
 //! **Invariant:** no statement runs while its session has a refused setting, however that was set.
 
 use std::collections::BTreeMap;
 
 use libra_api::SubmitRequest;
-use libra_front::gateway_keys::{
+use libra_middleware::gateway_keys::{
     Meaning, check_same_user, is_about_settings, meaning, meaning_at_open, plain_key, setting_of,
 };
 use libra_proto::registry::{SessionRecord, SessionStateRecord};

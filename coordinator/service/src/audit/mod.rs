@@ -235,14 +235,14 @@ impl Core {
 /// Checks that this process may append to the file, or create it. Changes nothing.
 ///
 /// # Errors
-/// When the file is a folder, its folder is missing, or the process may not write there.
+/// When the file is a directory, its directory is missing, or the process may not write there.
 pub fn check_audit_file(file: &Path) -> io::Result<()> {
     match file.metadata() {
         Ok(found) if found.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
         Ok(_) => Ok(access(file, Access::WRITE_OK)?),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let folder = file.parent().filter(|it| !it.as_os_str().is_empty());
-            Ok(access(folder.unwrap_or(Path::new(".")), Access::WRITE_OK)?)
+            let directory = file.parent().filter(|it| !it.as_os_str().is_empty());
+            Ok(access(directory.unwrap_or(Path::new(".")), Access::WRITE_OK)?)
         }
         Err(error) => Err(error),
     }

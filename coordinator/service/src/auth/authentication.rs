@@ -57,7 +57,7 @@ impl AuthService {
     /// `ticket` is the user of a Kerberos ticket that the port has checked. It counts before `credentials`.
     ///
     /// An expired credential is accepted for some more time, but only for calls about statements that were submitted
-    /// with it. `libra_front` refuses all other calls with an expired credential.
+    /// with it. `libra_middleware` refuses all other calls with an expired credential.
     ///
     /// # Errors
     /// When the credential is missing or not valid, its user is disabled, a password cannot be checked now, or this node

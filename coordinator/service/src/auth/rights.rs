@@ -34,7 +34,7 @@ pub struct GrantFilter<'a> {
     pub missing: bool,
     /// Only grants to this user, to the user's groups, and to everyone.
     pub user: Option<&'a str>,
-    /// Only grants on this object, and on the schema, catalog or folder that contains it.
+    /// Only grants on this object, and on the schema, catalog or directory that contains it.
     pub object: Option<(&'a str, Naming)>,
 }
 

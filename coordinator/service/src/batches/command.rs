@@ -11,7 +11,7 @@ use libra_proto::types::{BatchId, UploadReference};
 
 type Conf = BTreeMap<String, String>;
 
-/// File name of Libra's plug-in. The driver puts the file into the program's working folder.
+/// File name of Libra's plug-in. The driver puts the file into the program's working directory.
 const PLUGIN: &str = "libra-spark.jar";
 /// The setting and the class with which Spark loads Libra's plug-in into each program.
 const PLUGIN_CLASS: (&str, &str) = ("spark.plugins.defaultList", "org.libra.spark.BatchPlugin");
@@ -30,7 +30,7 @@ const CREDENTIALS: &str = "spark.kubernetes.authenticate.submission.";
 const PYTHON_OVERHEAD: (&str, &str) = ("spark.kubernetes.memoryOverheadFactor", "0.4");
 
 /// Returns the command that runs a batch's program. `launch` says where the program runs. The driver runs
-/// `spark-submit` in a folder that has the uploaded files.
+/// `spark-submit` in a directory that has the uploaded files.
 pub fn batch_submit(config: &Config, launch: &Launch, batch: &BatchRecord) -> BatchCommand {
     let program = batch.program.clone().unwrap_or_default();
     let own = OwnSettings::read(launch, &program.conf);
@@ -183,12 +183,12 @@ fn conf(config: &Config, launch: &Launch, program: &BatchProgram, own: &Conf) ->
     conf
 }
 
-/// The path of a file for `spark-submit`. Uploaded files are in its working folder.
+/// The path of a file for `spark-submit`. Uploaded files are in its working directory.
 fn path_of(reference: &str) -> String {
     let scheme = reference.split(['/', '#']).next().unwrap_or_default();
     match UploadReference::read(reference) {
         Some(upload) => upload.path(),
-        // Spark would take a URL with a blank for a path in the working folder.
+        // Spark would take a URL with a blank for a path in the working directory.
         None if scheme.contains(':') => reference.replace(' ', "%20"),
         None => reference.to_owned(),
     }

@@ -149,7 +149,7 @@ fn validate(
             .split_once('#')
             .is_some_and(|(_, name)| !is_plain_name(name))
         {
-            let allowed = "a file name after `#`, without folders";
+            let allowed = "a file name after `#`, without directories";
             errors.push(FieldError::new(field, reference, allowed));
         } else if reference.contains(',') {
             // `spark-submit` takes a list of files as one comma-separated string.

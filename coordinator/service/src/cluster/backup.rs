@@ -245,7 +245,7 @@ fn count(record: &SnapshotRecord, done: &mut BackupDone) -> bool {
             | Entity::Content(_)
             | Entity::LockOwner(_)
             | Entity::UsedKerberosTokens(_)
-            | Entity::FolderVersions(_),
+            | Entity::DirectoryVersions(_),
         )
         | None => false,
     }

@@ -42,15 +42,15 @@ impl ClusterService {
         mut bytes: impl Stream<Item = Result<Bytes, E>> + Unpin,
     ) -> Result<RestoreResponse, E> {
         caller.may_administer()?;
-        let folder = TempDir::new_in(&self.core.options.config.node.data_dir);
-        let folder = folder.map_err(ServiceError::internal)?;
-        let past = History::open(folder.path().join("history.sqlite")).await;
+        let directory = TempDir::new_in(&self.core.options.config.node.data_dir);
+        let directory = directory.map_err(ServiceError::internal)?;
+        let past = History::open(directory.path().join("history.sqlite")).await;
         let mut restore = ActiveRestore {
             past: past.map_err(ServiceError::internal)?,
             unwritten_past: Vec::new(),
             unwritten_batches: Vec::new(),
             n_past: 0,
-            _folder: folder,
+            _directory: directory,
             service: self,
             caller,
             start,
@@ -85,7 +85,7 @@ struct ActiveRestore<'a> {
     unwritten_past: Vec<Arc<StatementRecord>>,
     unwritten_batches: Vec<Arc<BatchRecord>>,
     n_past: u64,
-    _folder: TempDir,
+    _directory: TempDir,
     caller: &'a Caller,
     start: RestoreStart,
     restore_id: String,

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use libra_api::MoveBlocker;
 use libra_config::Config;
-use libra_config::server_groups::has_shared_folder;
+use libra_config::server_groups::has_shared_directory;
 use libra_proto::admin::BlockedSession;
 use libra_proto::registry::{SessionRecord, SessionStateRecord, StatementRecord};
 use libra_proto::types::{CACHE_OBJECT, JobId, LOST_OBJECT};
 use libra_raft::registry::Registry;
 
-/// The plug-in puts this before a value whose key is in its shared folder.
+/// The plug-in puts this before a value whose key is in its shared directory.
 const ENCRYPTED: &str = "encrypted:";
 
 /// What a session with this state and these running statements would lose if its Spark server went away.
@@ -93,7 +93,7 @@ pub fn reasons_to_stay(
     }
     if server.is_elastic()
         && objects.any(|it| it.value.starts_with(ENCRYPTED))
-        && !has_shared_folder(config, &server.conf)
+        && !has_shared_directory(config, &server.conf)
     {
         add(
             "its uploads and secrets".to_owned(),

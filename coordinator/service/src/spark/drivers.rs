@@ -1,6 +1,6 @@
 //! Handles the reports that the drivers of launched Spark servers send.
 //!
-//! The crate `libra_drivers` launches and ends these servers.
+//! The crate `libra_controllers` launches and ends these servers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

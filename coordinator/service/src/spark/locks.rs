@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use crate::{BackgroundService, Caller, ServerService, ServiceError};
 
-/// The registry keeps the names of changed folders for a long time.
-const MAX_FOLDER_BYTES: usize = 512;
+/// The registry keeps the names of changed directories for a long time.
+const MAX_DIRECTORY_BYTES: usize = 512;
 /// Minimum time between two commits that only renew the locks of checkpoints, in ms.
 const MIN_RENEWAL_MS: u64 = 2_000;
 
@@ -42,7 +42,7 @@ impl ServerService {
         if has_news {
             let owner = Some(LockOwner {
                 sequence: report.sequence,
-                locks: report.locks.iter().map(with_short_folders).collect(),
+                locks: report.locks.iter().map(with_short_directories).collect(),
                 ..owner
             });
             self.core
@@ -254,15 +254,15 @@ fn only_repeats_checkpoints(known: &LockOwner, report: &LockReport, now_ms: u64)
         && tickets.eq(report.locks.iter().map(|it| it.ticket))
 }
 
-/// Replaces each changed folder with a long name by one above it. The new version of that folder covers it.
-fn with_short_folders(lock: &Lock) -> Lock {
+/// Replaces each changed directory with a long name by one above it. The new version of that directory covers it.
+fn with_short_directories(lock: &Lock) -> Lock {
     let mut lock = lock.clone();
-    for folder in &mut lock.changes {
-        let slash = folder
+    for directory in &mut lock.changes {
+        let slash = directory
             .bytes()
-            .take(MAX_FOLDER_BYTES)
+            .take(MAX_DIRECTORY_BYTES)
             .rposition(|it| it == b'/');
-        folder.truncate(slash.map_or(0, |it| it + 1));
+        directory.truncate(slash.map_or(0, |it| it + 1));
     }
     lock
 }

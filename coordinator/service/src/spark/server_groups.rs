@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use libra_config::Config;
-use libra_config::server_groups::{check, default_group, has_shared_folder, set};
+use libra_config::server_groups::{check, default_group, has_shared_directory, set};
 use libra_proto::admin::{
     self, ReplaceServersResponse, ServerGroup, ServerGroupKind, SetServerGroupResponse,
 };
@@ -351,8 +351,8 @@ impl Reader<'_> {
                     .iter()
                     .any(|it| it.is_elastic() && self.servers.has_own_catalog(&it.id))
             },
-            lacks_shared_folder: settings
-                .is_some_and(|it| it.is_elastic() && !has_shared_folder(self.config, &it.conf)),
+            lacks_shared_directory: settings
+                .is_some_and(|it| it.is_elastic() && !has_shared_directory(self.config, &it.conf)),
             forgets_operations: registry
                 .launched_in(name)
                 .flat_map(|it| registry.live_sessions_at(&it.id))

@@ -241,7 +241,7 @@ fn catalog_namespace(metastore: Option<&str>, warehouse: Option<&str>) -> Option
     let warehouse = secrets::redact(warehouse?.trim_end_matches('/'));
     let (scheme, rest) = warehouse.split_once(':').unwrap_or(("file", &warehouse));
     Some(match scheme {
-        // Only Spark knows the folder that a relative path means.
+        // Only Spark knows the directory that a relative path means.
         "file" => format!("file:/{}", rest.strip_prefix('/')?.trim_start_matches('/')),
         "s3a" | "s3n" => format!("s3:{rest}"),
         "abfs" | "wasb" => format!("{scheme}s:{rest}"),

@@ -24,17 +24,17 @@ const CONTENTS: &str = "contents";
 const PART: &str = ".part";
 /// An incomplete file that is at least this old was left behind by a process that has ended.
 const MAX_PART_AGE: Duration = Duration::from_hours(24);
-/// Number of folders for logs, so that no folder has too many files.
-const FOLDERS: u64 = 256;
+/// Number of directories for logs, so that no directory has too many files.
+const DIRECTORIES: u64 = 256;
 /// Length of a content's name: a SHA-256 in hex.
 const HEX_DIGITS: usize = 64;
 
 pub(super) fn path(dir: &Path, key: &BatchFileKey) -> PathBuf {
     match key {
         BatchFileKey::Log(batch, attempt) => {
-            let folder = format!("{:02x}", batch.0 % FOLDERS);
+            let directory = format!("{:02x}", batch.0 % DIRECTORIES);
             dir.join(LOGS)
-                .join(folder)
+                .join(directory)
                 .join(format!("{batch}.{attempt}.log"))
         }
         BatchFileKey::Content(sha256) => dir.join(CONTENTS).join(hex(sha256)),
@@ -55,13 +55,13 @@ fn key_of(name: &str) -> Option<BatchFileKey> {
     sha256.map(BatchFileKey::Content)
 }
 
-/// Creates the folder of a file, if it does not exist. The folder is then durable.
-fn create_folder(folder: &Path) -> io::Result<()> {
-    if folder.is_dir() {
+/// Creates the directory of a file, if it does not exist. The directory is then durable.
+fn create_directory(directory: &Path) -> io::Result<()> {
+    if directory.is_dir() {
         return Ok(());
     }
-    fs::create_dir_all(folder)?;
-    let parents = folder.ancestors().skip(1).take(3);
+    fs::create_dir_all(directory)?;
+    let parents = directory.ancestors().skip(1).take(3);
     parents.filter(|it| it.is_dir()).try_for_each(sync)
 }
 
@@ -72,7 +72,7 @@ pub(super) fn append(path: &Path, offset: u64, data: &[u8]) -> Result<u64, Batch
     let options = options.write(true).create(true).truncate(false);
     let file = match options.open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            path.parent().map_or(Ok(()), create_folder)?;
+            path.parent().map_or(Ok(()), create_directory)?;
             options.open(path)?
         }
         opened => opened?,
@@ -113,8 +113,8 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
 /// Lists all files. Also removes incomplete ones that are old.
 pub(super) fn list(dir: &Path) -> io::Result<Vec<StoredBatchFile>> {
     let mut files = Vec::new();
-    for folder in entries(&dir.join(LOGS))? {
-        files.extend(entries(&folder.path())?);
+    for directory in entries(&dir.join(LOGS))? {
+        files.extend(entries(&directory.path())?);
     }
     files.extend(entries(&dir.join(CONTENTS))?);
     let mut stored = Vec::new();
@@ -135,8 +135,8 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<StoredBatchFile>> {
     Ok(stored)
 }
 
-fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
-    ignore_not_found(fs::read_dir(folder))?
+fn entries(directory: &Path) -> io::Result<Vec<DirEntry>> {
+    ignore_not_found(fs::read_dir(directory))?
         .into_iter()
         .flatten()
         .collect()
@@ -144,9 +144,9 @@ fn entries(folder: &Path) -> io::Result<Vec<DirEntry>> {
 
 /// Creates the file of an upload that is not complete yet. Dropping it removes the file.
 pub(super) fn create_part(dir: &Path) -> io::Result<NamedTempFile> {
-    let folder = dir.join(CONTENTS);
-    create_folder(&folder)?;
-    tempfile::Builder::new().suffix(PART).tempfile_in(folder)
+    let directory = dir.join(CONTENTS);
+    create_directory(&directory)?;
+    tempfile::Builder::new().suffix(PART).tempfile_in(directory)
 }
 
 /// Makes the file of an upload durable, and gives it its final name.

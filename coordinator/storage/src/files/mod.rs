@@ -106,7 +106,7 @@ pub struct BatchFiles {
 }
 
 impl ResultStore {
-    /// The files of batches. Their folder is next to the results folder.
+    /// The files of batches. Their directory is next to the results directory.
     pub fn batch_files(&self) -> BatchFiles {
         BatchFiles {
             store: self.clone(),

@@ -16,8 +16,8 @@ async fn read_all(files: &BatchFiles, key: &BatchFileKey) -> Vec<u8> {
 
 #[tokio::test]
 async fn a_log_takes_each_byte_once_and_refuses_gaps() {
-    let folder = tempfile::tempdir().unwrap();
-    let files = testing::store(folder.path(), LIMITS).await.batch_files();
+    let directory = tempfile::tempdir().unwrap();
+    let files = testing::store(directory.path(), LIMITS).await.batch_files();
     let append = async |offset, text: &'static str| {
         let data = Bytes::from_static(text.as_bytes());
         files.append(BATCH, 1, offset, data).await
@@ -35,8 +35,8 @@ async fn a_log_takes_each_byte_once_and_refuses_gaps() {
 
 #[tokio::test]
 async fn a_content_has_its_name_when_it_is_complete() {
-    let folder = tempfile::tempdir().unwrap();
-    let files = testing::store(folder.path(), LIMITS).await.batch_files();
+    let directory = tempfile::tempdir().unwrap();
+    let files = testing::store(directory.path(), LIMITS).await.batch_files();
     let mut upload = files.upload().await.unwrap();
     upload.write(Bytes::from_static(b"print(")).await.unwrap();
     assert_eq!(files.list().await.unwrap(), []);

@@ -19,19 +19,19 @@ use super::{
 
 const HOUR: u64 = 3_600_000;
 
-/// A history in a temporary folder.
+/// A history in a temporary directory.
 struct TestHistory {
     history: History,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl TestHistory {
     async fn new() -> Self {
-        let folder = TempDir::new().unwrap();
-        let history = History::open(folder.path().join("history.sqlite"))
+        let directory = TempDir::new().unwrap();
+        let history = History::open(directory.path().join("history.sqlite"))
             .await
             .unwrap();
-        Self { history, folder }
+        Self { history, directory }
     }
 
     async fn with(statements: impl IntoIterator<Item = StatementRecord>) -> Self {
@@ -313,8 +313,8 @@ async fn batches_are_found_without_their_secrets_and_sent_to_other_nodes() {
 
 #[tokio::test]
 async fn a_damaged_file_is_put_aside() {
-    let folder = TempDir::new().unwrap();
-    let path = folder.path().join("history.sqlite");
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("history.sqlite");
     std::fs::write(&path, [7_u8; 8_192]).unwrap();
     let history = History::open(path.clone()).await.unwrap();
     let statements = vec![Arc::new(statement(1, "ann", "SELECT 1"))];
@@ -325,9 +325,9 @@ async fn a_damaged_file_is_put_aside() {
 #[tokio::test]
 async fn the_history_is_there_after_a_restart() {
     let kept = TestHistory::with([statement(1, "ann", "SELECT 1")]).await;
-    let TestHistory { history, folder } = kept;
+    let TestHistory { history, directory } = kept;
     drop(history);
-    let history = History::open(folder.path().join("history.sqlite"))
+    let history = History::open(directory.path().join("history.sqlite"))
         .await
         .unwrap();
     assert_eq!(history.find(JobId(1)).await.unwrap().unwrap().user, "ann");
@@ -552,8 +552,8 @@ async fn the_load_is_the_same_before_and_after_a_statement_is_stored() {
 
 #[tokio::test]
 async fn a_file_of_another_format_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("history.db");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("history.db");
     let file = rusqlite::Connection::open(&path).unwrap();
     file.pragma_update(None, "user_version", 1).unwrap();
     let error = History::open(path).await.unwrap_err();

@@ -117,7 +117,7 @@ impl Peers {
         nodes
     }
 
-    /// The other nodes among the holders of a file that still have the same data folder. Nodes that are down come last,
+    /// The other nodes among the holders of a file that still have the same data directory. Nodes that are down come last,
     /// because a request to such a node can take until its timeout.
     pub(crate) fn other_holders(&self, holders: &[Holder]) -> Vec<NodeId> {
         let known = holders.iter().filter_map(|holder| {
@@ -327,7 +327,7 @@ impl Peers {
             .map(drop)
     }
 
-    /// Makes `node` copy a sealed result from the node `holder`. Returns the id of the data folder of `node`.
+    /// Makes `node` copy a sealed result from the node `holder`. Returns the id of the data directory of `node`.
     pub async fn copy_result(
         &self,
         node: NodeId,

@@ -35,7 +35,7 @@ pub struct PeerNode {
     pub node_id: NodeId,
     /// gRPC address: `host:port`.
     pub address: String,
-    /// Id of the node's data folder. The id changes if the folder is deleted.
+    /// Id of the node's data directory. The id changes if the directory is deleted.
     pub store_uuid: String,
 }
 

@@ -169,7 +169,7 @@ async fn reports_an_unavailable_result_in_time() {
         told.replace("node 2", &format!("node {}", nodes[1].id))
     );
     assert!(matches!(error, ReadError::Gone { .. }));
-    // A node with a new data folder is no holder any more.
+    // A node with a new data directory is no holder any more.
     manifest.holders[0] = holder(&nodes[0]);
     manifest.holders[0].store_uuid = "before".to_owned();
     let error = nodes[2].store.reader(JOB, &manifest).await.unwrap_err();

@@ -17,21 +17,21 @@ pub const MAX_SHEET_ROWS: u64 = 1_048_575;
 const MAX_SHEET_BYTES: usize = 256 << 20;
 
 impl ResultReader {
-    /// Writes the result to an unnamed file in `folder`. Returns the open file, positioned at its start. Rows after
+    /// Writes the result to an unnamed file in `directory`. Returns the open file, positioned at its start. Rows after
     /// [`MAX_SHEET_ROWS`] are left out.
     ///
     /// # Errors
     /// If the result cannot be read or is too large, or the file cannot be written.
-    pub async fn workbook(&self, folder: PathBuf) -> Result<File, ReadError> {
+    pub async fn workbook(&self, directory: PathBuf) -> Result<File, ReadError> {
         let sealed = Arc::clone(&self.inner);
-        self.run(move || write(&sealed, &folder)).await
+        self.run(move || write(&sealed, &directory)).await
     }
 }
 
-fn write(sealed: &Arc<Sealed>, folder: &Path) -> Result<File, ReadError> {
+fn write(sealed: &Arc<Sealed>, directory: &Path) -> Result<File, ReadError> {
     let failed = |error: XlsxError| sealed.io(error);
     let mut workbook = Workbook::new();
-    workbook.set_tempdir(folder).map_err(failed)?;
+    workbook.set_tempdir(directory).map_err(failed)?;
     let sheet = workbook
         .add_worksheet_with_constant_memory()
         .map_err(failed)?;
@@ -61,7 +61,7 @@ fn write(sealed: &Arc<Sealed>, folder: &Path) -> Result<File, ReadError> {
             }
         }
     }
-    let mut file = tempfile::tempfile_in(folder).map_err(|error| sealed.io(error))?;
+    let mut file = tempfile::tempfile_in(directory).map_err(|error| sealed.io(error))?;
     workbook.save_to_writer(&mut file).map_err(failed)?;
     file.rewind().map_err(|error| sealed.io(error))?;
     Ok(file)

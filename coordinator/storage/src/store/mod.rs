@@ -7,7 +7,7 @@
 //! - `pages`: limits how much of the page cache long results occupy.
 //!
 //! **Invariant:** all file access runs through `disk::Disk`, never on an async thread. A result is stored if and only
-//! if its file is in the folder; there is no other list of results. The cache only has files that matched their
+//! if its file is in the directory; there is no other list of results. The cache only has files that matched their
 //! manifest.
 
 pub(super) mod cache;
@@ -61,11 +61,11 @@ pub struct Limits {
 /// Options of a [`ResultStore`].
 #[derive(Debug, Clone)]
 pub struct StoreOptions {
-    /// The folder of the results: `<data-dir>/results`.
+    /// The directory of the results: `<data-dir>/results`.
     pub dir: PathBuf,
     /// This node's id, for the holders in manifests.
     pub node_id: NodeId,
-    /// Id of this node's data folder. The id changes if the folder is deleted, so that old manifests no longer count
+    /// Id of this node's data directory. The id changes if the directory is deleted, so that old manifests no longer count
     /// this node as a holder.
     pub store_uuid: String,
     /// Maximum size of a stored result.
@@ -128,10 +128,10 @@ struct Inner {
 }
 
 impl ResultStore {
-    /// Opens the store. Creates its folder if necessary.
+    /// Opens the store. Creates its directory if necessary.
     ///
     /// # Errors
-    /// When the folder cannot be created.
+    /// When the directory cannot be created.
     pub async fn open(options: StoreOptions) -> io::Result<Self> {
         Self::open_on(options, Threads::Own).await
     }
@@ -283,7 +283,7 @@ impl ResultStore {
             .is_some_and(|replica_registry| replica_registry.has_room(bytes))
     }
 
-    /// The folder of the store.
+    /// The directory of the store.
     pub fn dir(&self) -> &Path {
         &self.inner.options.dir
     }

@@ -1,5 +1,5 @@
-//! Names of result files: `<dir>/<two hex digits>/job-<number>-epoch-<number>.result`. There are 256 folders, so that
-//! no folder has too many files.
+//! Names of result files: `<dir>/<two hex digits>/job-<number>-epoch-<number>.result`. There are 256 directories, so that
+//! no directory has too many files.
 //!
 //! **Invariant:** files with other names are never listed and never removed.
 
@@ -12,15 +12,15 @@ use libra_proto::types::{Epoch, JobId};
 
 use super::StoredResult;
 
-const FOLDERS: u64 = 256;
+const DIRECTORIES: u64 = 256;
 
-fn folder(dir: &Path, job: JobId) -> PathBuf {
-    dir.join(format!("{:02x}", job.0 % FOLDERS))
+fn directory(dir: &Path, job: JobId) -> PathBuf {
+    dir.join(format!("{:02x}", job.0 % DIRECTORIES))
 }
 
 /// Path of the file for a job and an epoch.
 pub(crate) fn path(dir: &Path, job: JobId, epoch: Epoch) -> PathBuf {
-    folder(dir, job).join(format!("{job}-epoch-{epoch}.result"))
+    directory(dir, job).join(format!("{job}-epoch-{epoch}.result"))
 }
 
 /// The temporary path of a file that is not complete yet. `path` is the final path.
@@ -38,15 +38,15 @@ fn parse(name: &str) -> Option<(JobId, Epoch)> {
     Some((job.parse().ok()?, Epoch(epoch.parse().ok()?)))
 }
 
-/// Creates all folders of the store and syncs them to disk. So a writer only has to sync its new file and that file's
-/// folder. Also removes incomplete files that an earlier process has left.
+/// Creates all directories of the store and syncs them to disk. So a writer only has to sync its new file and that file's
+/// directory. Also removes incomplete files that an earlier process has left.
 pub(crate) fn create_root(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
-    for number in 0..FOLDERS {
-        let folder = folder(dir, JobId(number));
-        match fs::create_dir(&folder) {
+    for number in 0..DIRECTORIES {
+        let directory = directory(dir, JobId(number));
+        match fs::create_dir(&directory) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                remove_temporary_files(&folder)?
+                remove_temporary_files(&directory)?
             }
             made => made?,
         }
@@ -57,12 +57,12 @@ pub(crate) fn create_root(dir: &Path) -> io::Result<()> {
         .map_or(Ok(()), sync)
 }
 
-/// Removes incomplete files that an earlier process has left in a folder.
-fn remove_temporary_files(folder: &Path) -> io::Result<()> {
-    if !folder.is_dir() {
+/// Removes incomplete files that an earlier process has left in a directory.
+fn remove_temporary_files(directory: &Path) -> io::Result<()> {
+    if !directory.is_dir() {
         return Ok(());
     }
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_name().to_str().is_some_and(is_temporary) {
             ignore_not_found(fs::remove_file(entry.path()))?;
@@ -71,16 +71,16 @@ fn remove_temporary_files(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates a folder of the store again, after somebody has removed it, and makes it durable.
-fn create(folder: &Path) -> io::Result<()> {
-    match fs::create_dir(folder) {
+/// Creates a directory of the store again, after somebody has removed it, and makes it durable.
+fn create(directory: &Path) -> io::Result<()> {
+    match fs::create_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         made => made?,
     }
-    folder.parent().map_or(Ok(()), sync)
+    directory.parent().map_or(Ok(()), sync)
 }
 
-/// Opens a result file for writing, and locks it. Creates the file and its folder if necessary. `None` if another
+/// Opens a result file for writing, and locks it. Creates the file and its directory if necessary. `None` if another
 /// writer has the lock.
 pub(crate) fn lock(path: &Path) -> io::Result<Option<File>> {
     let file = open_or_create(path)?;
@@ -95,17 +95,17 @@ fn open_or_create(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
     match (options.open(path), path.parent()) {
-        (Err(error), Some(folder)) if error.kind() == io::ErrorKind::NotFound => {
-            create(folder)?;
+        (Err(error), Some(directory)) if error.kind() == io::ErrorKind::NotFound => {
+            create(directory)?;
             options.open(path)
         }
         (opened, _) => opened,
     }
 }
 
-/// Makes the file names in a folder durable.
-pub(crate) fn sync(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+/// Makes the file names in a directory durable.
+pub(crate) fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
 }
 
 /// Removes the files of a job, except for the one of the epoch `keep`. Returns the number of removed files.
@@ -124,7 +124,7 @@ pub(crate) fn remove(dir: &Path, job: JobId, keep: Option<Epoch>) -> io::Result<
 
 /// The epochs of a job's files.
 pub(crate) fn epochs(dir: &Path, job: JobId) -> io::Result<Vec<Epoch>> {
-    let found = entries(&folder(dir, job))?.into_iter();
+    let found = entries(&directory(dir, job))?.into_iter();
     let found = found.filter(|(_, (owner, _))| *owner == job);
     Ok(found.map(|(_, (_, epoch))| epoch).collect())
 }
@@ -132,9 +132,9 @@ pub(crate) fn epochs(dir: &Path, job: JobId) -> io::Result<Vec<Epoch>> {
 /// Lists all files of the store.
 pub(crate) fn list(dir: &Path) -> io::Result<Vec<StoredResult>> {
     let mut listed = Vec::new();
-    for folder in fs::read_dir(dir)? {
-        for (entry, (job, epoch)) in entries(&folder?.path())? {
-            // The file may have been removed since the folder was read.
+    for directory in fs::read_dir(dir)? {
+        for (entry, (job, epoch)) in entries(&directory?.path())? {
+            // The file may have been removed since the directory was read.
             let Some(metadata) = ignore_not_found(entry.metadata())? else {
                 continue;
             };
@@ -150,8 +150,8 @@ pub(crate) fn list(dir: &Path) -> io::Result<Vec<StoredResult>> {
     Ok(listed)
 }
 
-fn entries(folder: &Path) -> io::Result<Vec<(DirEntry, (JobId, Epoch))>> {
-    let read = match fs::read_dir(folder) {
+fn entries(directory: &Path) -> io::Result<Vec<(DirEntry, (JobId, Epoch))>> {
+    let read = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Ok(Vec::new()),
         read => ignore_not_found(read)?,
     };

@@ -134,8 +134,8 @@ mod tests {
 
     #[test]
     fn what_was_let_go_of_reads_as_before() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("result");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("result");
         let bytes: Vec<u8> = (0..3 * PART_BYTES).map(|n| (n % 251) as u8).collect();
         std::fs::write(&path, &bytes).unwrap();
         File::open(&path).unwrap().sync_all().unwrap();

@@ -148,7 +148,7 @@ pub(crate) fn name(row: u64) -> Option<String> {
     }
 }
 
-/// Opens a result store in this folder.
+/// Opens a result store in this directory.
 pub(crate) async fn store(dir: &Path, limits: Limits) -> ResultStore {
     ResultStore::open(store_options(dir, limits)).await.unwrap()
 }
@@ -173,7 +173,7 @@ pub(crate) async fn stored(store: &ResultStore, parts: Vec<ResultPart>) -> Resul
     writer.seal().await.unwrap()
 }
 
-/// A store without limits. Its files live as long as the folder.
+/// A store without limits. Its files live as long as the directory.
 pub(crate) async fn temporary_store() -> (tempfile::TempDir, ResultStore) {
     let dir = tempfile::tempdir().unwrap();
     let store = store(dir.path(), UNLIMITED).await;

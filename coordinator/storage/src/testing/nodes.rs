@@ -79,7 +79,7 @@ pub(crate) struct TestNode {
 }
 
 impl TestNode {
-    /// Starts a node with an existing data folder.
+    /// Starts a node with an existing data directory.
     pub(crate) async fn start_in(
         directory: &Directory,
         id: u64,
@@ -132,7 +132,7 @@ impl TestNode {
         }
     }
 
-    /// Stops the node. Returns its data folder.
+    /// Stops the node. Returns its data directory.
     pub(crate) fn die(self) -> TempDir {
         self.link.kill();
         self.dir

@@ -11,7 +11,7 @@ from airflow.sdk.exceptions import AirflowFailException
 
 API = os.environ.get("LIBRA_URL", "http://localhost:8080") + "/api/v1"
 LOGIN = {"Authorization": f"Bearer {os.environ['LIBRA_TOKEN']}"} if "LIBRA_TOKEN" in os.environ else {}
-# `cargo dev` runs Spark on this machine. For a cluster, set both variables to URLs such as s3a://bucket/folder.
+# `cargo dev` runs Spark on this machine. For a cluster, set both variables to URLs such as s3a://bucket/directory.
 JOBS = os.environ.get("JOBS_URL", f"local:{Path(__file__).resolve().parents[1]}/jobs")
 STAGING = os.environ.get("STAGING_URL", f"file:{Path.cwd()}/data/staging")
 POOL = "low-priority"

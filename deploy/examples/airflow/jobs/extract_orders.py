@@ -1,4 +1,4 @@
-"""Writes a day's orders as Parquet files: `extract_orders.py FOLDER`."""
+"""Writes a day's orders as Parquet files: `extract_orders.py DIRECTORY`."""
 
 import sys
 

@@ -72,7 +72,7 @@ app.kubernetes.io/name: {{ include "libra.name" . }}-metastore
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
-{{/* Folder of the tables. A claim is mounted at the same path in all pods. */}}
+{{/* Directory of the tables. A claim is mounted at the same path in all pods. */}}
 {{- define "libra.warehouse" -}}
 {{- .Values.metastore.warehouse.url | default "/warehouse" -}}
 {{- end -}}

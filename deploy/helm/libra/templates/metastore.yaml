@@ -57,7 +57,7 @@ spec:
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      # The same user as in the pods of Spark, which write to the same folders.
+      # The same user as in the pods of Spark, which write to the same directories.
       securityContext:
         runAsNonRoot: true
         runAsUser: 10002

@@ -1,10 +1,10 @@
-//! Changes the locks of tables and the versions of their folders.
+//! Changes the locks of tables and the versions of their directories.
 //!
 //! **Invariant:** silence never frees a lock with a commit grant. Every end of a lock raises the versions
-//! of the folders that it has changed.
+//! of the directories that it has changed.
 
 use libra_proto::registry::{
-    Death, FolderVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordDeath, StatementError,
+    Death, DirectoryVersions, FreeLocks, GuardedWrite, Lock, LockOwner, RecordDeath, StatementError,
     StatementRecord, SyncLocks,
 };
 use libra_proto::types::{BatchId, ErrorClass, JobId};
@@ -14,28 +14,28 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{Outcome, Step, done, malformed};
 use crate::writers::server_of;
 
-/// With more folders, the older half is forgotten. Then Spark lists the files of those tables once more.
-const MAX_FOLDERS: usize = 4_096;
+/// With more directories, the older half is forgotten. Then Spark lists the files of those tables once more.
+const MAX_DIRECTORIES: usize = 4_096;
 /// A batch runs a user's code, which could invent processes.
 const MAX_PROCESSES_PER_SERVER: usize = 64;
 /// Otherwise the code of a batch could leave a lock that nobody can free.
 const MAX_LATE_REQUEST_MS: u64 = 3_600_000;
-/// A commit can change thousands of partitions outside of its table's folder.
+/// A commit can change thousands of partitions outside of its table's directory.
 const MAX_NAMES_IN_ERROR: usize = 5;
 
 impl Step<'_> {
     /// Gives the registry its id, unless it has one.
     pub(super) fn ensure_registry_id(&mut self) {
         let records = &mut self.registry.records;
-        if records.folder_versions.is_some() {
+        if records.directory_versions.is_some() {
             return;
         }
         let mut seed = self.now.to_be_bytes().to_vec();
         seed.extend(&self.command.request_id);
         seed.extend(records.nodes.values().flat_map(|node| node.encode_to_vec()));
-        records.folder_versions = Some(FolderVersions {
+        records.directory_versions = Some(DirectoryVersions {
             registry_id: format!("{:016x}", xxh3_64(&seed)),
-            ..FolderVersions::default()
+            ..DirectoryVersions::default()
         });
     }
 
@@ -74,7 +74,7 @@ impl Step<'_> {
         self.widen_writers(reported);
         let records = &mut self.registry.records;
         let owners = &mut records.lock_owners;
-        let versions = records.folder_versions.get_or_insert_default();
+        let versions = records.directory_versions.get_or_insert_default();
         let earlier = owners.remove(&reported.process).unwrap_or_default();
         let mut before = earlier.locks;
         let mut locks = Vec::new();
@@ -211,7 +211,7 @@ impl Step<'_> {
         let records = &mut self.registry.records;
         if let Some(owner) = records.lock_owners.get_mut(process) {
             let freed = owner.locks.extract_if(.., |it| is_freed(it)).collect();
-            raise_versions(records.folder_versions.get_or_insert_default(), freed);
+            raise_versions(records.directory_versions.get_or_insert_default(), freed);
         }
     }
 
@@ -233,7 +233,7 @@ impl Step<'_> {
             (Some(_), _) => Vec::new(),
         };
         let has_changed = !freed.is_empty();
-        raise_versions(records.folder_versions.get_or_insert_default(), freed);
+        raise_versions(records.directory_versions.get_or_insert_default(), freed);
         Ok(done(has_changed))
     }
 }
@@ -242,15 +242,15 @@ fn outlasts_death(lock: &Lock) -> bool {
     lock.late_request_ms > 0
 }
 
-fn raise_versions(versions: &mut FolderVersions, ended: Vec<Lock>) {
-    for folder in ended.into_iter().flat_map(|lock| lock.changes) {
+fn raise_versions(versions: &mut DirectoryVersions, ended: Vec<Lock>) {
+    for directory in ended.into_iter().flat_map(|lock| lock.changes) {
         versions.latest += 1;
-        versions.folders.insert(folder, versions.latest);
+        versions.directories.insert(directory, versions.latest);
     }
-    if versions.folders.len() > MAX_FOLDERS {
-        let mut all: Vec<u64> = versions.folders.values().copied().collect();
-        let forgotten = all.len() - MAX_FOLDERS / 2;
+    if versions.directories.len() > MAX_DIRECTORIES {
+        let mut all: Vec<u64> = versions.directories.values().copied().collect();
+        let forgotten = all.len() - MAX_DIRECTORIES / 2;
         versions.floor = *all.select_nth_unstable(forgotten).1;
-        versions.folders.retain(|_, it| *it > versions.floor);
+        versions.directories.retain(|_, it| *it > versions.floor);
     }
 }

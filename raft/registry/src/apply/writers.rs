@@ -1,4 +1,4 @@
-//! Narrows writers to a folder, and ends them. A *detached* writer is no running statement or batch, but may change tables.
+//! Narrows writers to a directory, and ends them. A *detached* writer is no running statement or batch, but may change tables.
 
 use libra_proto::registry::{
     DetachedWriter, EndBatch, GuardedWrite, LockOwner, NoteWriter, StatementError, StatementState,
@@ -13,10 +13,10 @@ use crate::writers::{EVERYTHING, server_of};
 
 /// For this long, a catalog or an object store is assumed to apply a request whose sender has given up or died.
 const LATE_COMMIT_MS: u64 = 600_000;
-const MAX_FOLDER_BYTES: usize = 1_024;
+const MAX_DIRECTORY_BYTES: usize = 1_024;
 
 impl Step<'_> {
-    /// Records the folder to which the plug-in says that a statement or a stream is limited.
+    /// Records the directory to which the plug-in says that a statement or a stream is limited.
     pub(super) fn narrow_writer(&mut self, owner: &LockOwner, request: &WriteRequest) {
         let Some(statement) = self.registry.with_current_attempt(owner, &request.attempt) else {
             return;
@@ -24,13 +24,13 @@ impl Step<'_> {
         if request.asks_for_grant && safety::is_off(Safety::RevisionAtEnd) {
             return self.registry.raise_revision(EVERYTHING);
         }
-        let is_folder = request.folder.ends_with('/') && request.folder.len() <= MAX_FOLDER_BYTES;
+        let is_directory = request.directory.ends_with('/') && request.directory.len() <= MAX_DIRECTORY_BYTES;
         // A pipeline starts streams, but is none.
-        if is_folder
-            && statement.written_folder.is_none()
+        if is_directory
+            && statement.written_directory.is_none()
             && request.is_stream == is_streaming(statement)
         {
-            self.set_write_scope(JobId(statement.job), &request.folder);
+            self.set_write_scope(JobId(statement.job), &request.directory);
             if request.is_stream {
                 // It may have created its table.
                 self.registry.raise_revision(EVERYTHING);
@@ -38,7 +38,7 @@ impl Step<'_> {
         }
     }
 
-    /// Takes the limit back if a commit announces another folder. A partition can lie outside of its table's folder.
+    /// Takes the limit back if a commit announces another directory. A partition can lie outside of its table's directory.
     pub(super) fn widen_writers(&mut self, owner: &LockOwner) {
         for lock in owner.locks.iter().filter(|it| !it.changes.is_empty()) {
             if let Some(statement) = self.registry.with_current_attempt(owner, &lock.attempt)
@@ -56,7 +56,7 @@ impl Step<'_> {
         let mut id = String::new();
         self.registry.update_statement(job, |statement| {
             id.clone_from(&statement.session_id);
-            statement.written_folder = Some(scope.to_owned());
+            statement.written_directory = Some(scope.to_owned());
         });
         self.statement_changed(job, &id);
     }

@@ -1,4 +1,4 @@
-//! The locks of tables, and the versions of folders.
+//! The locks of tables, and the versions of directories.
 
 use libra_proto::registry::command::Kind;
 use libra_proto::registry::{
@@ -32,10 +32,10 @@ fn granted() -> Lock {
     }
 }
 
-fn change(folders: Vec<String>) -> Lock {
+fn change(directories: Vec<String>) -> Lock {
     Lock {
         has_grant: true,
-        changes: folders,
+        changes: directories,
         ..Lock::default()
     }
 }
@@ -77,9 +77,9 @@ fn waits_for(bench: &Bench, process: &str) -> String {
 
 #[test]
 fn a_silent_stream_keeps_its_checkpoint_and_leaves_no_table_half_written() {
-    let checkpoint = |folder| Lock {
+    let checkpoint = |directory| Lock {
         has_grant: true,
-        ..lock(&format!("checkpoint file://{folder}"), true)
+        ..lock(&format!("checkpoint file://{directory}"), true)
     };
     let mut bench = bench();
     bench.done(sync("a", 1, [checkpoint("/c")]));
@@ -169,15 +169,15 @@ fn every_end_of_a_change_gives_a_new_version() {
 }
 
 #[test]
-fn a_forgotten_folder_never_gets_an_earlier_version() {
+fn a_forgotten_directory_never_gets_an_earlier_version() {
     let mut bench = bench();
-    let folders: Vec<String> = (1..=5_000).map(|n| format!("{n}/")).collect();
-    bench.done(sync("a", 1, [change(folders.clone())]));
+    let directories: Vec<String> = (1..=5_000).map(|n| format!("{n}/")).collect();
+    bench.done(sync("a", 1, [change(directories.clone())]));
     bench.done(sync("a", 2, []));
     let after = answer(&bench, "b");
     assert!(after.versions.len() < 3_000);
-    for (version, folder) in (1..).zip(&folders) {
-        assert!(*after.versions.get(folder).unwrap_or(&after.version_floor) >= version);
+    for (version, directory) in (1..).zip(&directories) {
+        assert!(*after.versions.get(directory).unwrap_or(&after.version_floor) >= version);
     }
 }
 
@@ -224,7 +224,7 @@ fn an_open_commit_names_its_statement_after_the_statement_has_ended() {
             .registry
             .open_commits(bench.registry.lock_owner("a").unwrap())
     };
-    // Hive's INSERT and CREATE TABLE AS announce their folder before their first task.
+    // Hive's INSERT and CREATE TABLE AS announce their directory before their first task.
     let announced = of_statement(2, change(vec!["t/".to_owned()]));
     bench.done(sync(
         "a",

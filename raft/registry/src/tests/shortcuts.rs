@@ -13,7 +13,7 @@ use crate::revive::{Plan, revive};
 
 const QUERY: &str = "SELECT * FROM t";
 const INSERT: &str = "INSERT INTO u VALUES (1)";
-const FOLDER: &str = "s3a://b/t/";
+const DIRECTORY: &str = "s3a://b/t/";
 const VALID_FOR_MS: u64 = 3_600_000;
 
 /// The sessions `a` and `b`. Job 1 has left a shortcut for [`QUERY`].
@@ -70,7 +70,7 @@ impl Bench {
         let report = finish.reuse.get_or_insert_default();
         report.key = "key".to_owned();
         report.shortcut = Some(ShortcutTerms {
-            folders: vec![FOLDER.to_owned()],
+            directories: vec![DIRECTORY.to_owned()],
             valid_for_ms: VALID_FOR_MS,
             refusal: String::new(),
             needs_staleness: statement.code.contains("private"),
@@ -114,8 +114,8 @@ impl Bench {
         self.hits_in("a", QUERY)
     }
 
-    /// The plug-in limits a write of `b` to a folder, and announces a change in another or the same one.
-    fn narrows(&mut self, job: u64, folder: &str, changed: &str) {
+    /// The plug-in limits a write of `b` to a directory, and announces a change in another or the same one.
+    fn narrows(&mut self, job: u64, directory: &str, changed: &str) {
         let attempt = format!("spark-b/{}/", self.statement(job).operation_id);
         let lock = Lock {
             attempt: attempt.clone(),
@@ -132,7 +132,7 @@ impl Bench {
             }),
             writes: vec![WriteRequest {
                 attempt,
-                folder: folder.to_owned(),
+                directory: directory.to_owned(),
                 ..WriteRequest::default()
             }],
         }));
@@ -171,20 +171,20 @@ fn attacks_5_7_and_8_a_writer_suspends_shortcuts_and_its_end_ends_them() {
 }
 
 #[test]
-fn attacks_1_and_3_a_narrow_writer_concerns_only_the_folders_around_its_own() {
-    for (folder, changed, is_spared) in [
+fn attacks_1_and_3_a_narrow_writer_concerns_only_the_directories_around_its_own() {
+    for (directory, changed, is_spared) in [
         ("s3a://b/t2/", "s3a://b/t2/p=1/", true),
-        ("s3a://b/t2/", FOLDER, false),
-        (FOLDER, FOLDER, false),
+        ("s3a://b/t2/", DIRECTORY, false),
+        (DIRECTORY, DIRECTORY, false),
         ("s3a://b/", "s3a://b/", false),
         ("s3a://b/t/p=1/", "s3a://b/t/p=1/", false),
     ] {
         let mut bench = bench();
         let writer = bench.send_to("b", INSERT);
-        bench.narrows(writer, folder, changed);
-        assert_eq!(bench.hits(), is_spared, "{folder}");
+        bench.narrows(writer, directory, changed);
+        assert_eq!(bench.hits(), is_spared, "{directory}");
         bench.completes(writer);
-        assert_eq!(bench.hits(), is_spared, "{folder}");
+        assert_eq!(bench.hits(), is_spared, "{directory}");
     }
 }
 

@@ -21,7 +21,7 @@ pub(in super::super) struct Ground {
     pub(in super::super) hosts: Option<Hosts>,
     /// The nodes' own file systems, if the fault needs them.
     pub(in super::super) disks: Option<Disks>,
-    /// Folder with a clock file for each node, if the fault needs fake clocks.
+    /// Directory with a clock file for each node, if the fault needs fake clocks.
     clocks: Option<TempDir>,
     prefix: Vec<String>,
     env: Vec<(String, String)>,

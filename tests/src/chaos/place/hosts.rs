@@ -21,8 +21,8 @@ const NETWORK: [u8; 3] = [198, 18, 77];
 /// Last byte of the address of clients and Spark.
 const BRIDGE_HOST: u8 = 254;
 const BRIDGE: &str = "br0";
-/// Folder where `ip` keeps namespaces.
-const NAMESPACE_FOLDER: &str = "/run/netns";
+/// Directory where `ip` keeps namespaces.
+const NAMESPACE_DIRECTORY: &str = "/run/netns";
 /// Queue number of the packet filter. Each namespace has its own queues.
 const QUEUE: &str = "7";
 
@@ -57,7 +57,7 @@ impl Hosts {
     /// If a tool fails, or the id is too high for an address.
     pub(in super::super) async fn process_options(&mut self, id: u64) -> Result<ProcessOptions> {
         let host = host(id)?;
-        if Path::new(NAMESPACE_FOLDER).join(name(id)).exists() {
+        if Path::new(NAMESPACE_DIRECTORY).join(name(id)).exists() {
             // An aborted run may have left rules.
             self.heal(id).await?;
         } else {
@@ -181,7 +181,7 @@ fn name(id: u64) -> String {
 }
 
 fn enter(id: u64) -> String {
-    format!("--net={NAMESPACE_FOLDER}/{}", name(id))
+    format!("--net={NAMESPACE_DIRECTORY}/{}", name(id))
 }
 
 fn host(id: u64) -> Result<IpAddr> {

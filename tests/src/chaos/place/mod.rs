@@ -63,13 +63,13 @@ fn without(program: &str) -> Option<String> {
 
 /// Path of the library that gives a process a fake clock: `LIBRA_TEST_FAKETIME`, or an installed one.
 pub(super) fn clock_library() -> Option<String> {
-    let folders = [
+    let directories = [
         "lib/x86_64-linux-gnu",
         "lib/aarch64-linux-gnu",
         "lib",
         "lib64",
     ];
-    let installed = folders.map(|folder| format!("/usr/{folder}/faketime/libfaketimeMT.so.1"));
+    let installed = directories.map(|directory| format!("/usr/{directory}/faketime/libfaketimeMT.so.1"));
     let named = std::env::var("LIBRA_TEST_FAKETIME").ok();
     named
         .into_iter()

@@ -6,7 +6,7 @@ import java.nio.file.StandardOpenOption;
 public final class Once {
   private Once() {}
 
-  /** @param args a folder for the note, a name, the number of lines to write, and for how many ms to run */
+  /** @param args a directory for the note, a name, the number of lines to write, and for how many ms to run */
   public static void main(String[] args) throws Exception {
     if (args[1].equals("throws")) {
       // Its thread would keep the JVM alive for ever.

@@ -16,13 +16,13 @@ const SOURCE: &str = concat!(
 const SCRIPT: &str = include_str!("counts.py");
 const CLASS: &str = "Once";
 
-/// A jar and a Python file with the program, and the folder with its notes.
+/// A jar and a Python file with the program, and the directory with its notes.
 #[derive(Debug)]
 pub struct Program {
     jar: PathBuf,
     script: PathBuf,
     notes: PathBuf,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Program {
@@ -31,11 +31,11 @@ impl Program {
     /// # Errors
     /// If there is no JDK.
     pub fn compile() -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let (classes, notes) = (folder.path().join("classes"), folder.path().join("notes"));
-        let jar = folder.path().join("once.jar");
+        let directory = tempfile::tempdir()?;
+        let (classes, notes) = (directory.path().join("classes"), directory.path().join("notes"));
+        let jar = directory.path().join("once.jar");
         fs::create_dir_all(&notes)?;
-        let script = folder.path().join("counts.py");
+        let script = directory.path().join("counts.py");
         fs::write(&script, SCRIPT)?;
         run(Command::new("javac")
             .args(["--release", "17", "-d"])
@@ -51,7 +51,7 @@ impl Program {
             jar,
             script,
             notes,
-            _folder: folder,
+            _directory: directory,
         })
     }
 

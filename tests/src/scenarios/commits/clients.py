@@ -56,35 +56,35 @@ class Libra:
 class LocalFiles:
     name = "local"
 
-    def __init__(self, folder):
-        self.root = Path(folder, "tables")
+    def __init__(self, directory):
+        self.root = Path(directory, "tables")
         self.url = f"file:{self.root}"
 
-    def list(self, folder):
-        """The name, the size and the time of each entry. A folder has None for both."""
-        path = self.root / folder
+    def list(self, directory):
+        """The name, the size and the time of each entry. A directory has None for both."""
+        path = self.root / directory
         entries = [(it, it.stat()) for it in path.iterdir()] if path.exists() else []
         return [(it.name, *((None, None) if it.is_dir() else (stat.st_size, stat.st_mtime_ns))) for it, stat in entries]
 
 
 class Bucket(LocalFiles):
-    """The bucket `lake`, as MinIO has it on disk. Each object is a folder there."""
+    """The bucket `lake`, as MinIO has it on disk. Each object is a directory there."""
 
     name = "s3a"
 
-    def __init__(self, folder):
-        super().__init__(folder)
+    def __init__(self, directory):
+        super().__init__(directory)
         self.url = "s3a://lake/tables"
 
-    def list(self, folder):
-        # The objects with this ending are markers of folders.
-        return [it for it in super().list(folder) if not it[0].endswith("__XLDIR__")]
+    def list(self, directory):
+        # The objects with this ending are markers of directories.
+        return [it for it in super().list(directory) if not it[0].endswith("__XLDIR__")]
 
 
-def data_files(files, folder):
-    """The files below a folder that a reader can see, each with its size and time."""
+def data_files(files, directory):
+    """The files below a directory that a reader can see, each with its size and time."""
     found = set()
-    for name, size, changed_at in files.list(folder):
+    for name, size, changed_at in files.list(directory):
         if not name.startswith(("_", ".")):
-            found |= data_files(files, f"{folder}/{name}") if size is None else {(f"{folder}/{name}", size, changed_at)}
+            found |= data_files(files, f"{directory}/{name}") if size is None else {(f"{directory}/{name}", size, changed_at)}
     return found

@@ -142,7 +142,7 @@ def hives_writer_is_judged_by_a_partition_outside_of_the_table(libra, faults, hd
 
 
 def hives_overwrite_does_not_succeed_with_old_rows(libra, faults, files):
-    """Each listing of the table's folder fails once. Hive ignores the failure of the one that finds the old files."""
+    """Each listing of the table's directory fails once. Hive ignores the failure of the one that finds the old files."""
     table = f"{files.name}_tables.stale"
     libra.rows(f"CREATE TABLE {table} (id INT) STORED AS textfile", f"INSERT INTO {table} VALUES (0)")
     errors = ""
@@ -163,30 +163,30 @@ def hives_overwrite_does_not_succeed_with_old_rows(libra, faults, files):
 
 
 def an_overwrite_that_hdfs_refuses_keeps_all_rows(libra, _, hdfs):
-    def of_another_user(folder):
-        hdfs.as_superuser(f"{folder}/p=2", "SETOWNER", owner="alice")
+    def of_another_user(directory):
+        hdfs.as_superuser(f"{directory}/p=2", "SETOWNER", owner="alice")
 
-    def with_snapshot(folder):
-        hdfs.as_superuser(f"{folder}/p=2", "ALLOWSNAPSHOT")
-        hdfs.as_superuser(f"{folder}/p=2", "CREATESNAPSHOT")
+    def with_snapshot(directory):
+        hdfs.as_superuser(f"{directory}/p=2", "ALLOWSNAPSHOT")
+        hdfs.as_superuser(f"{directory}/p=2", "CREATESNAPSHOT")
 
-    def in_sticky_folder(folder):
-        for path in (folder, f"{folder}/p=2"):
+    def in_sticky_directory(directory):
+        for path in (directory, f"{directory}/p=2"):
             hdfs.as_superuser(path, "SETOWNER", owner="alice")
             hdfs.as_superuser(path, "SETPERMISSION", permission=1777)
 
-    for protect, error in [(of_another_user, "AccessControlException"), (with_snapshot, "napshot"), (in_sticky_folder, "sticky")]:
-        table, folder = three_partitions(libra, hdfs, protect.__name__), f"schema/{protect.__name__}"
-        protect(folder)
-        before = data_files(hdfs, folder)
+    for protect, error in [(of_another_user, "AccessControlException"), (with_snapshot, "napshot"), (in_sticky_directory, "sticky")]:
+        table, directory = three_partitions(libra, hdfs, protect.__name__), f"schema/{protect.__name__}"
+        protect(directory)
+        before = data_files(hdfs, directory)
         for mode, rows in [("static", "(7, 1)"), ("dynamic", "(7, 1), (7, 2), (7, 3)")]:
             libra.rows(f"SET spark.sql.sources.partitionOverwriteMode = {mode}")
             end = libra.sql(f"INSERT OVERWRITE {table} VALUES {rows}")
             libra.rows("RESET spark.sql.sources.partitionOverwriteMode")
             expect(end, "no", error)
             assert "UncheckedIOException" not in end.error, end
-            assert libra.rows(f"SELECT * FROM {table}") == ROWS and data_files(hdfs, folder) == before
-            assert {it[0] for it in hdfs.list(folder)} == {"_SUCCESS", "p=1", "p=2", "p=3"}, hdfs.list(folder)
+            assert libra.rows(f"SELECT * FROM {table}") == ROWS and data_files(hdfs, directory) == before
+            assert {it[0] for it in hdfs.list(directory)} == {"_SUCCESS", "p=1", "p=2", "p=3"}, hdfs.list(directory)
 
 
 def new_partitions_get_the_mode_of_the_umask(libra, _, hdfs):
@@ -199,7 +199,7 @@ def new_partitions_get_the_mode_of_the_umask(libra, _, hdfs):
     assert modes == {"p=1": "755", "p=2": "755", "p=3": "755"}, modes
 
 
-def a_name_quota_leaves_no_folders(libra, _, hdfs):
+def a_name_quota_leaves_no_directories(libra, _, hdfs):
     libra.rows("CREATE TABLE hdfs_tables.quota (id INT) USING csv")
     hdfs.as_superuser("schema/quota", "SETQUOTA", namespacequota=4)
     expect(libra.sql("INSERT INTO hdfs_tables.quota VALUES (1)"), "no", "quota")
@@ -220,5 +220,5 @@ ON_HDFS = [
     hives_writer_is_judged_by_a_partition_outside_of_the_table,
     an_overwrite_that_hdfs_refuses_keeps_all_rows,
     new_partitions_get_the_mode_of_the_umask,
-    a_name_quota_leaves_no_folders,
+    a_name_quota_leaves_no_directories,
 ]

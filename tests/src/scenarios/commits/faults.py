@@ -22,7 +22,7 @@ class Step:
 
     @property
     def is_change(self):
-        """Whether a reader of the table could see the effect of this call. An empty folder has no rows."""
+        """Whether a reader of the table could see the effect of this call. An empty directory has no rows."""
         if self.service == "metastore":
             return self.name.startswith(("add_", "alter_", "append_", "create_", "drop_"))
         visible = [path for path in self.paths if not HIDDEN.search(path.replace("/_SUCCESS", "/SUCCESS").partition("/tables/")[2])]

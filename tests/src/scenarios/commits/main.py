@@ -78,8 +78,8 @@ class Series:
 
     def prepare(self):
         if self.before is None:
-            self.folder = f"t{next(self.numbers)}"
-            self.table = f"{self.files.name}_tables.{self.folder}"
+            self.directory = f"t{next(self.numbers)}"
+            self.table = f"{self.files.name}_tables.{self.directory}"
             if self.write.table:
                 old = QUERY.replace("(1, 1), (1, 2)", "(0, 0), (0, 1)")
                 self.libra.rows(f"CREATE TABLE {self.table} {self.write.table}", f"INSERT INTO {self.table} {old}")
@@ -92,7 +92,7 @@ class Series:
         has_partitions = read.has_succeeded and "PARTITIONED" in (self.write.table or "PARTITIONED")
         # This fails for a table that CREATE TABLE AS has left without its partitions.
         partitions = self.libra.sql(f"SHOW PARTITIONS {self.table}").rows if has_partitions else []
-        return sorted(read.rows) if read.has_succeeded else None, partitions, data_files(self.files, f"schema/{self.folder}")
+        return sorted(read.rows) if read.has_succeeded else None, partitions, data_files(self.files, f"schema/{self.directory}")
 
     def run(self, fault):
         """Runs the write. Returns its end, its steps, the step that has failed, and a broken promise or None."""
@@ -134,7 +134,7 @@ class Series:
         # For each round its faults, with a random rank.
         rounds = collections.defaultdict(dict)
         numbers = collections.Counter()
-        # A commit begins by looking for the marker in its job's folder.
+        # A commit begins by looking for the marker in its job's directory.
         is_commit = lambda step: step.name == "status" and step.paths[0].endswith("/_temporary/job")
         commit = 0 if self.write.kept is None else next(n for n, step in enumerate(steps) if is_commit(step))
         for index, step in enumerate(steps):
@@ -161,7 +161,7 @@ def main():
     warnings.simplefilter("ignore")
     faults = Faults(setup["filesPort"], setup["proxyPort"], setup["metastore"])
     libra = Libra(setup["ready"])
-    stores = [Bucket(setup["bucket"]) if "bucket" in setup else LocalFiles(setup["folder"])]
+    stores = [Bucket(setup["bucket"]) if "bucket" in setup else LocalFiles(setup["directory"])]
     fixed = examples.WITHOUT_HDFS
     if "hdfs" in setup:
         stores.append(Hdfs(setup["hdfs"], setup["webHdfs"]))

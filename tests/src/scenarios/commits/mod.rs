@@ -42,20 +42,20 @@ pub(super) struct Commits {
 
 impl Scenario for Commits {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let catalog = Catalog::start(self.lake).await?;
         let (files_port, proxy_port, spark_ready) =
-            (free_port()?, free_port()?, folder.path().join("spark.json"));
+            (free_port()?, free_port()?, directory.path().join("spark.json"));
         let count = options.count(30, 300);
         let mut setup = json!({
             "seed": options.seed, "count": count, "short": options.short, "only": self.only,
-            "examples": !self.lake, "folder": folder.path(), "metastore": catalog.metastore().uri(),
+            "examples": !self.lake, "directory": directory.path(), "metastore": catalog.metastore().uri(),
             "filesPort": files_port, "proxyPort": proxy_port, "ready": spark_ready,
         });
-        let classes = folder.path().join("classes");
+        let classes = directory.path().join("classes");
         let (spark, _hdfs) = match &catalog {
             Catalog::Lake(lake) => {
-                setup["bucket"] = json!(lake.store.folder_of_bucket("lake"));
+                setup["bucket"] = json!(lake.store.directory_of_bucket("lake"));
                 (
                     with_faults(lake.spark(), &[S3A], &lake.jars, &classes)?,
                     None,
@@ -80,7 +80,7 @@ impl Scenario for Commits {
         command
             .arg(format!("{SOURCES}/main.py"))
             .arg(setup.to_string());
-        let log = options.report.as_deref().unwrap_or(folder.path());
+        let log = options.report.as_deref().unwrap_or(directory.path());
         std::fs::create_dir_all(log)?;
         let mut script = GroupProcess::start("main.py", command, &log.join("commits.log"))?;
 
@@ -117,7 +117,7 @@ impl Scenario for Commits {
     }
 }
 
-/// Compiles a subclass with faults for each file system into the folder `classes`, and makes Spark use it.
+/// Compiles a subclass with faults for each file system into the directory `classes`, and makes Spark use it.
 fn with_faults(
     mut spark: SparkBuilder,
     file_systems: &[FileSystem],

@@ -28,7 +28,7 @@ const FAULTS: [Fault; 4] = [
         found_by: Check::Writes,
         shown_with: "mapreduce.fileoutputcommitter.algorithm.version",
         edits: &[[
-            "JobFolderCommitProtocol.java",
+            "JobDirectoryCommitProtocol.java",
             "conf.setInt(FileOutputCommitter.FILEOUTPUTCOMMITTER_ALGORITHM_VERSION, 1);",
             "",
         ]],
@@ -74,9 +74,9 @@ const FAULTS: [Fault; 4] = [
 
 /// Runs each check until its first difference, at most as long as in a full run.
 pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let jar = folder.path().join("libra-spark.jar");
-    build_with_edits(folder.path(), &jar, &FAULTS.map(|it| it.edits).concat())?;
+    let directory = tempfile::tempdir()?;
+    let jar = directory.path().join("libra-spark.jar");
+    build_with_edits(directory.path(), &jar, &FAULTS.map(|it| it.edits).concat())?;
     let mut servers = Servers::start(false, Some(&jar), false).await?;
     for fault in FAULTS.iter().filter(|it| checks.contains(&it.found_by)) {
         let (counted, count) = fault.found_by.size();
@@ -98,8 +98,8 @@ pub(super) async fn find_each(seed: u64, checks: &[Check], report: &mut Report) 
     Ok(())
 }
 
-/// Builds a changed copy of the plug-in in `folder`.
-pub(crate) fn build_with_edits(folder: &Path, jar: &Path, edits: &[Edit]) -> Result<()> {
+/// Builds a changed copy of the plug-in in `directory`.
+pub(crate) fn build_with_edits(directory: &Path, jar: &Path, edits: &[Edit]) -> Result<()> {
     let mut copy = Command::new("cp");
     copy.args([
         "-r",
@@ -107,11 +107,11 @@ pub(crate) fn build_with_edits(folder: &Path, jar: &Path, edits: &[Edit]) -> Res
         &format!("{PLUGIN}/build.sh"),
     ]);
     ensure!(
-        copy.arg(folder).status()?.success(),
+        copy.arg(directory).status()?.success(),
         "the plug-in was not copied"
     );
     for [file, cure, fault] in edits {
-        let file = folder.join("src/main/java/org/libra/spark").join(file);
+        let file = directory.join("src/main/java/org/libra/spark").join(file);
         let source = std::fs::read_to_string(&file)?;
         ensure!(
             source.contains(cure),
@@ -121,7 +121,7 @@ pub(crate) fn build_with_edits(folder: &Path, jar: &Path, edits: &[Edit]) -> Res
         std::fs::write(&file, source.replace(cure, fault))?;
     }
     let built = Command::new("sh")
-        .arg(folder.join("build.sh"))
+        .arg(directory.join("build.sh"))
         .arg(jar)
         .status()?;
     ensure!(built.success(), "the plug-in was not built: {built}");

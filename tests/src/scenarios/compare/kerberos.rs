@@ -26,7 +26,7 @@ pub(super) async fn compare(options: &Options, first: u32, report: &mut Report) 
     let settings = SETTINGS.iter().chain(&PLAIN_SETTINGS);
     let plain = settings.fold(plain, |spark, (key, value)| spark.conf(key, value));
     let plain = plain.master("local[4,2]").start().await?;
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     for &seed in &seeds {
         let all_writers_use_plugin = !seed.is_multiple_of(2);
         let mut conf = hadoop.spark_conf();
@@ -52,7 +52,7 @@ pub(super) async fn compare(options: &Options, first: u32, report: &mut Report) 
         });
         let share = count.div_ceil(seeds.len());
         let arguments = format!("--seed {seed} --sequence {first} --count {share}");
-        let outcome = run_script(Check::Writes, setup, folder.path(), &arguments).await?;
+        let outcome = run_script(Check::Writes, setup, directory.path(), &arguments).await?;
         outcome.add_to(report, seed);
     }
     report.require(Check::Writes.size().0, count);

@@ -186,7 +186,7 @@ struct Servers {
     plain: SparkServer,
     catalog: Catalog,
     all_writers_use_plugin: bool,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Servers {
@@ -229,7 +229,7 @@ impl Servers {
             plain,
             catalog,
             all_writers_use_plugin,
-            folder: tempfile::tempdir()?,
+            directory: tempfile::tempdir()?,
         })
     }
 
@@ -246,7 +246,7 @@ impl Servers {
             // The first coordinator gets both servers.
             self.nodes.truncate(1);
         }
-        run_script(check, setup, self.folder.path(), arguments).await
+        run_script(check, setup, self.directory.path(), arguments).await
     }
 
     /// Returns what tells `main.py` where all processes are.
@@ -294,23 +294,23 @@ async fn describe_node(node: &Libra, spark: &str) -> Result<Value> {
     }))
 }
 
-/// Runs `main.py`, with its files in `folder`. `setup` says where the processes are.
+/// Runs `main.py`, with its files in `directory`. `setup` says where the processes are.
 async fn run_script(
     check: Check,
     mut setup: Value,
-    folder: &Path,
+    directory: &Path,
     arguments: &str,
 ) -> Result<Outcome> {
-    setup["folder"] = json!(folder);
+    setup["directory"] = json!(directory);
     setup["sparkHome"] = std::env::var("SPARK_HOME")?.into();
     setup["libra"] = json!(libra_binary()?);
-    let file = folder.join("setup.json");
+    let file = directory.join("setup.json");
     std::fs::write(&file, setup.to_string())?;
     let name = check.to_possible_value().context("a check has no name")?;
     let mut command = pyspark()?;
     command.arg(SCRIPT).arg(file).arg(name.get_name());
     command.args(arguments.split(' '));
-    let log = folder.join(format!("{}.log", name.get_name()));
+    let log = directory.join(format!("{}.log", name.get_name()));
     let mut script = GroupProcess::start(name.get_name(), command, &log)?;
     let status = script.ended(TIME_LIMIT).await?;
     ensure!(status.success(), "{}", script.tail(60));

@@ -25,7 +25,7 @@ CHANGES = [
     "INSERT INTO orders (id, v) VALUES (%(n)d, 'new')",
     "INSERT INTO orders (id, v) VALUES (%(n)d, NULL)",
     "INSERT OVERWRITE orders (id, v) SELECT id, 'other' FROM range(%(n)d, 20, 1, 1)",
-    "INSERT OVERWRITE DIRECTORY '{folder}' USING parquet SELECT id, 'file' AS v FROM range(%(n)d, 12, 1, 1)",
+    "INSERT OVERWRITE DIRECTORY '{directory}' USING parquet SELECT id, 'file' AS v FROM range(%(n)d, 12, 1, 1)",
 ] * 3 + [
     "ALTER TABLE orders ADD COLUMNS (w%(n)d STRING)",
     "CREATE OR REPLACE VIEW stored AS SELECT id, v FROM orders WHERE id > %(n)d",
@@ -65,7 +65,7 @@ class Session:
             f"spark.sql({literal(self.query())})",
             f'spark.sql("SELECT id, v FROM {self.source()} WHERE id > :least", {{"least": {self.number()}}})',
             f"""spark.createDataFrame([({self.number()}, "own"), (2, None)], "id BIGINT, v STRING")""",
-            'spark.read.parquet(f"{folder}")',
+            'spark.read.parquet(f"{directory}")',
         ]
         changes = [
             f'.filter("id < {self.number() + 5}")',
@@ -87,7 +87,7 @@ class Session:
         name = self.dice.choice(VIEWS)
         head = f"CREATE OR REPLACE TEMPORARY VIEW {name}"
         codes = [f'{self.frame()}.createOrReplaceTempView("{name}")'] * 8 + [sql(f"{head} AS {self.query()}")] * 4
-        codes += [sql(f"{head} USING parquet OPTIONS (path '{{folder}}')"), sql(f'EXECUTE IMMEDIATE "{head} AS {self.query()}"')]
+        codes += [sql(f"{head} USING parquet OPTIONS (path '{{directory}}')"), sql(f'EXECUTE IMMEDIATE "{head} AS {self.query()}"')]
         codes += [sql(f"ALTER VIEW {name} AS {self.query()}")] * (name in self.views)
         self.views.add(name)
         return self.dice.choice(codes)

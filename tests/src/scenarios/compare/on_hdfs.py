@@ -27,29 +27,29 @@ REFUSALS = {
 
 
 class Superuser:
-    """Acts on the folders of one schema. A step returns a list, which says whether it has found something to do."""
+    """Acts on the directories of one schema. A step returns a list, which says whether it has found something to do."""
 
     def __init__(self, hdfs, roots):
         self.hdfs, self.roots = hdfs, roots
-        # The folders that have got a quota. A listing does not show quotas.
+        # The directories that have got a quota. A listing does not show quotas.
         self.limited = set()
 
     def call(self, url, operation, method="PUT", **parameters):
         return self.hdfs.as_superuser(url.removeprefix(f"{self.hdfs.url}/"), operation, method, **parameters)
 
-    def entries(self, folder):
+    def entries(self, directory):
         """The URL and the status of each entry."""
-        statuses = self.hdfs.statuses(folder.removeprefix(f"{self.hdfs.url}/"))
-        return [(f"{folder}/{it['pathSuffix']}", it) for it in statuses]
+        statuses = self.hdfs.statuses(directory.removeprefix(f"{self.hdfs.url}/"))
+        return [(f"{directory}/{it['pathSuffix']}", it) for it in statuses]
 
-    def walk(self, *folders):
-        for url, status in (it for folder in folders for it in self.entries(folder)):
+    def walk(self, *directories):
+        for url, status in (it for directory in directories for it in self.entries(directory)):
             yield url, status
             if status["type"] == "DIRECTORY":
                 yield from self.walk(url, *[f"{url}/.snapshot"] * status.get("snapshotEnabled", False))
 
-    def usage(self, folder):
-        return self.call(folder, "GETQUOTAUSAGE", "GET")["QuotaUsage"]
+    def usage(self, directory):
+        return self.call(directory, "GETQUOTAUSAGE", "GET")["QuotaUsage"]
 
     def access(self, url, status):
         """The owner, the mode and the obstacles of an entry."""
@@ -57,16 +57,16 @@ class Superuser:
         marks = {"snapshot": status.get("snapshotEnabled"), "names": usage.get("quota", 0) > 0, "space": usage.get("spaceQuota", 0) > 0}
         return " ".join([f"{status['owner']}:{status['group']}", status["permission"], *filter(marks.get, marks)])
 
-    def partition(self, folder, number):
-        """One of the partitions in a folder, or the folder itself if it has none."""
-        found = [url for url, it in self.entries(folder) if it["type"] == "DIRECTORY" and "=" in it["pathSuffix"]]
-        return found[number % len(found)] if found else folder
+    def partition(self, directory, number):
+        """One of the partitions in a directory, or the directory itself if it has none."""
+        found = [url for url, it in self.entries(directory) if it["type"] == "DIRECTORY" and "=" in it["pathSuffix"]]
+        return found[number % len(found)] if found else directory
 
     def apply(self, action):
         try:
             action()
         except HttpError as error:
-            # The folder is missing, or would get a snapshot inside of another one.
+            # The directory is missing, or would get a snapshot inside of another one.
             assert re.search("FileNotFound|Nested snapshottable|already a snapshot", str(error)), error
             return []
         return ["done"]
@@ -74,23 +74,23 @@ class Superuser:
     def give(self, path, mode, owner="bob"):
         return self.apply(lambda: (self.call(path, "SETOWNER", owner=owner), self.call(path, "SETPERMISSION", permission=mode)))
 
-    def give_files(self, folder, prefix, mode):
-        files = [url for url, it in self.entries(folder) if it["type"] == "FILE" and it["pathSuffix"].startswith(prefix)]
+    def give_files(self, directory, prefix, mode):
+        files = [url for url, it in self.entries(directory) if it["type"] == "FILE" and it["pathSuffix"].startswith(prefix)]
         return [done for url in files for done in self.give(url, mode)]
 
-    def snapshot(self, folder):
-        return self.apply(lambda: (self.call(folder, "ALLOWSNAPSHOT"), self.call(folder, "CREATESNAPSHOT", snapshotname="s")))
+    def snapshot(self, directory):
+        return self.apply(lambda: (self.call(directory, "ALLOWSNAPSHOT"), self.call(directory, "CREATESNAPSHOT", snapshotname="s")))
 
-    def limit(self, folder, *, names=None, mib=None):
+    def limit(self, directory, *, names=None, mib=None):
         """Sets a quota that leaves this much free."""
 
         def set_quota():
-            usage = self.usage(folder)
+            usage = self.usage(directory)
             if mib is None:
-                self.call(folder, "SETQUOTA", namespacequota=usage["fileAndDirectoryCount"] + names)
+                self.call(directory, "SETQUOTA", namespacequota=usage["fileAndDirectoryCount"] + names)
             else:
-                self.call(folder, "SETQUOTA", storagespacequota=usage["spaceConsumed"] + int(mib * 2**20))
-            self.limited.add(folder)
+                self.call(directory, "SETQUOTA", storagespacequota=usage["spaceConsumed"] + int(mib * 2**20))
+            self.limited.add(directory)
 
         return self.apply(set_quota)
 
@@ -110,7 +110,7 @@ class Superuser:
 
 @dataclasses.dataclass
 class SeenOnHdfs(Seen):
-    # Each file and folder with its owner, mode and obstacles.
+    # Each file and directory with its owner, mode and obstacles.
     access: list = ()
     # The files, and the entries of snapshots, with their real names.
     real_files: list = dataclasses.field(default=(), compare=False)
@@ -118,8 +118,8 @@ class SeenOnHdfs(Seen):
 
 
 class HdfsSchema(Schema):
-    def create_folders(self, setup):
-        self.superuser = Superuser(setup.hdfs, (self.tables, self.folder))
+    def create_directories(self, setup):
+        self.superuser = Superuser(setup.hdfs, (self.tables, self.directory))
         for root in self.superuser.roots:
             self.superuser.call(root, "MKDIRS", permission=755)
             self.superuser.call(root, "SETOWNER", owner="alice", group="staff")
@@ -148,25 +148,25 @@ class HdfsSchema(Schema):
 
 
 def draw_obstacles(dice, statements):
-    """Steps of the superuser, on a table or folder that probably exists."""
+    """Steps of the superuser, on a table or directory that probably exists."""
     # HDFS allows no colon in a name.
-    places = [it for it in [*statements.tables.values()] * 3 + [*statements.folders.values()] if ":" not in it.location]
+    places = [it for it in [*statements.tables.values()] * 3 + [*statements.directories.values()] if ":" not in it.location]
     if not places or dice.random() > 0.35:
         return []
     place = dice.choice(places)
-    folder = literal(place.location)
+    directory = literal(place.location)
     if place.partitions and dice.random() < 0.5:
-        folder = f"superuser.partition({folder}, {dice.randrange(4)})"
-    files = f'give_files({folder}, "{dice.choice(["", "_SUCCESS", "part-00000"])}", {dice.choice([644, 664])})'
+        directory = f"superuser.partition({directory}, {dice.randrange(4)})"
+    files = f'give_files({directory}, "{dice.choice(["", "_SUCCESS", "part-00000"])}", {dice.choice([644, 664])})'
     kind, calls = dice.choice(
         [
-            ("a foreign owner", [f"give({folder}, {dice.choice([775, 775, 755, 1777])})"]),
-            ("a foreign owner", [f"give({folder}, {dice.choice([775, 1777])})", files][dice.randrange(2) :]),
-            ("a snapshot", [f"snapshot({folder})"]),
-            ("a name quota", [f"limit({folder}, names={dice.choice([0, 3, 6, 9, 12, 100])})"]),
+            ("a foreign owner", [f"give({directory}, {dice.choice([775, 775, 755, 1777])})"]),
+            ("a foreign owner", [f"give({directory}, {dice.choice([775, 1777])})", files][dice.randrange(2) :]),
+            ("a snapshot", [f"snapshot({directory})"]),
+            ("a name quota", [f"limit({directory}, names={dice.choice([0, 3, 6, 9, 12, 100])})"]),
             # An open file counts one block: 1 MiB, or 128 MiB and more for Parquet and ORC. So a write fits
             # or does not, however many of its tasks run at once.
-            ("a space quota", [f"limit({folder}, mib={dice.choice([0.5, 64, 64, 16_384])})"]),
+            ("a space quota", [f"limit({directory}, mib={dice.choice([0.5, 64, 64, 16_384])})"]),
         ]
     )
     return [Step(f"superuser.{call}", kind) for call in calls]
@@ -253,9 +253,9 @@ class WritesOnHdfs(Writes):
             return None
         if title := known_difference(step, plain, libra, before.files):
             return title
-        # The folders that plain Spark has created anew, or deleted, and that the plug-in has kept as they were.
+        # The directories that plain Spark has created anew, or deleted, and that the plug-in has kept as they were.
         kept = [it for it in before.access if it[0].endswith("/") and it in libra.access and it not in plain.access]
-        # Spark fills a new table with an overwrite of its folder, whatever the mode is.
+        # Spark fills a new table with an overwrite of its directory, whatever the mode is.
         creates = kept and re.search(r"CREATE TABLE .* AS SELECT|saveAsTable|\.create\(", step.code)
         overwrites = creates or "overwrite" in step.code.lower().replace("partitionoverwritemode", "")
         if (plain.outcome, plain.files) == (libra.outcome, libra.files):
@@ -278,7 +278,7 @@ class WritesOnHdfs(Writes):
             return None
         if overwrites and refused & {"a name quota", "a space quota"}:
             return KEEPS_FILES
-        # Alice may delete an empty folder of Bob in her own folder, but may not write into it.
+        # Alice may delete an empty directory of Bob in her own directory, but may not write into it.
         closed = [name for name, access in kept if access.startswith("bob:staff 755") and name in plain.files]
         if overwrites and refused == {"a foreign owner"} and any(sum(it.startswith(name) for it in before.files) == 1 for name in closed):
             return OTHER_REFUSALS

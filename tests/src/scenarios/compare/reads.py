@@ -19,7 +19,7 @@ class Reads:
 
     def draw(self, dice):
         statements = draw_statements(self.setup, dice, may_run_code=False)
-        statements.table_names, statements.folder_names = statements.table_names[:2], statements.folder_names[:2]
+        statements.table_names, statements.directory_names = statements.table_names[:2], statements.directory_names[:2]
         steps = [Step(f'{it}.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")', "setting") for it in [*USERS, "program"]]
         for key in ["hive.convertMetastoreParquet", "hive.convertMetastoreOrc", "hive.manageFilesourcePartitions"]:
             if dice.random() < 0.2:
@@ -43,7 +43,7 @@ class Reads:
     def draw_memory(self, dice, statements, sources):
         """A step after which a session or a server remembers something about a table."""
         user, table, sql = statements.user, statements.table(), statements.sql
-        files = dice.choice([it for it in [table, *statements.folders.values()] if it.has_path] or [None])
+        files = dice.choice([it for it in [table, *statements.directories.values()] if it.has_path] or [None])
         rows = f'{user}.table("{table.name}")' + dice.choice(["", '.filter("id > 1")', '.groupBy("v").count()'])
         if files and dice.random() < 0.3:
             rows = f'{user}.read.format("{files.format}").schema("id BIGINT, v STRING").load({literal(files.location)})'
@@ -140,13 +140,13 @@ def is_refused(outcome):
 
 
 def inferred_types(schema, definition, names):
-    """The types that Spark infers now for a definition that reads a folder. None for other definitions."""
+    """The types that Spark infers now for a definition that reads a directory. None for other definitions."""
     read = re.search(r"\w+\.read\..*?\.load\(.*?[\"']\)", definition)
     return read and schema.run(f"{read[0]}.dtypes", names)
 
 
 def layout(schema, names):
-    """The columns, formats and folders of all tables, and the partition columns of all folders."""
+    """The columns, formats and directories of all tables, and the partition columns of all directories."""
     tables = schema.run("""program.sql("SHOW TABLE EXTENDED LIKE '*'").filter("NOT isTemporary").collect()""", names)
     tables = [re.sub(r"(Statistics|Table Properties): .*?\\n", "", it) for it in tables if "Type: VIEW" not in it]
     return tables, {re.sub("=[^/]*|[^/]*$", "", name) for name in schema.files()}

@@ -58,7 +58,7 @@ class Reuse:
 
     def draw(self, dice):
         statements = draw_statements(self.setup, dice, may_run_code=False)
-        statements.table_names, statements.folder_names = statements.table_names[:2], statements.folder_names[:2]
+        statements.table_names, statements.directory_names = statements.table_names[:2], statements.directory_names[:2]
         steps = [Step(f'{it}.conf.set("hive.exec.dynamic.partition.mode", "nonstrict")', "change") for it in ("first", "second", "program")]
         while not statements.tables:
             steps.append(draw_write(self.setup, dice, statements, ["first", "second"]))

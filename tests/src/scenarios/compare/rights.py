@@ -81,12 +81,12 @@ LOCKED = {
 
 class Rights:
     COUNTED = "statements under rights"
-    SETTING = f"{PLACES} The owner has OWN on the schema, and PATH on both folders. A stranger tries each line first."
+    SETTING = f"{PLACES} The owner has OWN on the schema, and PATH on both directories. A stranger tries each line first."
 
     def __init__(self, setup):
         self.setup, self.settings = setup, Settings(setup, without=LOCKED)
         setup.first.admin("settings", "set", "rights", "on")
-        setup.first.admin("rights", "grant", "PATH", setup.url_of(f"{setup.folder}/folders"), "--to", "alice")
+        setup.first.admin("rights", "grant", "PATH", setup.url_of(f"{setup.directory}/directories"), "--to", "alice")
 
     def draw(self, dice):
         statements = draw_statements(self.setup, dice, may_run_code=False)
@@ -107,7 +107,7 @@ class Rights:
         return draw_writes(dice, self.settings, statements, dice.randint(6, 12), uses)
 
     def compare(self, steps, counts):
-        # Only who names the folder of a managed table needs a right on its path.
+        # Only who names the directory of a managed table needs a right on its path.
         needs_path = any("{tables}" in step.code for step in steps)
         wanted, (found, tries) = at_once(lambda: self.without_rights(steps), lambda: self.with_rights(steps, needs_path))
         for index, (step, oracle, owner, stranger) in enumerate(zip(steps, wanted, found, tries, strict=True)):

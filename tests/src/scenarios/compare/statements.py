@@ -9,7 +9,7 @@ import dataclasses
 from steps import Step, literal
 
 TABLE_NAMES = ["t", "t", "u", "u", "Mixed", "_t", "`1`", "`select`"]
-FOLDER_NAMES = ["a", "a", "b", "a/below", "day=1", "a b", "_hidden", "50%", "x,y#z", "10:00"]
+DIRECTORY_NAMES = ["a", "a", "b", "a/below", "day=1", "a b", "_hidden", "50%", "x,y#z", "10:00"]
 PARTITION_VALUES = ["'A'", "NULL", "''", "'x/y'", "'a b'", "'a=b'", "'50%'", "'_temporary'", "'.'", "'x:y'"]
 PARTITION_COLUMNS = [[], [], [], ["p"], ["p"], ["p"], ["p", "q"], ["_p"]]
 FORMATS = ["parquet", "parquet", "parquet", "orc", "json", "csv"]
@@ -20,7 +20,7 @@ TYPES = {"id": "BIGINT", "v": "STRING", "w": "STRING", "p": "STRING", "_p": "STR
 
 @dataclasses.dataclass
 class Table:
-    """A table, or a folder that is written by its path."""
+    """A table, or a directory that is written by its path."""
 
     name: str
     format: str
@@ -57,11 +57,11 @@ class Statements:
         self.dice = dice
         self.may_fail, self.may_read, self.may_run_code = may_fail, may_read, may_run_code
         self.user = "spark"
-        self.tables, self.folders = {}, {}
+        self.tables, self.directories = {}, {}
         self.last_id = 0
         self.values = ["'a'", "'b'", *dice.sample(PARTITION_VALUES, 2)]
         self.table_names = sorted(set(dice.sample(TABLE_NAMES, 3)))
-        self.folder_names = sorted(set(dice.sample(FOLDER_NAMES, 3)))
+        self.directory_names = sorted(set(dice.sample(DIRECTORY_NAMES, 3)))
 
     def chance(self, share):
         return self.dice.random() < share
@@ -85,13 +85,13 @@ class Statements:
         """A table that probably exists."""
         return self.dice.choice(list(self.tables.values()))
 
-    def folder(self):
-        return "{folder}/" + self.dice.choice(self.folder_names)
+    def directory(self):
+        return "{directory}/" + self.dice.choice(self.directory_names)
 
     def new_table(self, formats):
         free = [name for name in self.table_names if name not in self.tables]
         name = self.dice.choice(free if free and self.chance(0.8) else self.table_names)
-        location = self.folder() if self.chance(0.3) else default_location(name)
+        location = self.directory() if self.chance(0.3) else default_location(name)
         table = Table(name, self.dice.choice(formats), self.dice.choice(PARTITION_COLUMNS), location)
         table.has_buckets = self.chance(0.15)
         return table
@@ -181,11 +181,11 @@ class Statements:
             return self.sql(f'EXECUTE IMMEDIATE "{self.insert_text()}"')
         if kind == "load":
             table = self.dice.choice([it for it in self.tables.values() if it.is_hive] or [self.table()])
-            folder = f"{{folder}}/load{self.last_id}"
+            directory = f"{{directory}}/load{self.last_id}"
             target = f"{self.maybe(0.5, 'OVERWRITE ')}INTO TABLE {table.name}{spec(self.partition(table, 2))}"
             stored = table.format if table.is_hive else "PARQUET"
-            files = self.sql(f"INSERT OVERWRITE DIRECTORY '{folder}' STORED AS {stored} {self.query(table.data)}")
-            load = self.sql(f"LOAD DATA {self.maybe(0.5, 'LOCAL ')}INPATH '{folder}/part*' {target}")
+            files = self.sql(f"INSERT OVERWRITE DIRECTORY '{directory}' STORED AS {stored} {self.query(table.data)}")
+            load = self.sql(f"LOAD DATA {self.maybe(0.5, 'LOCAL ')}INPATH '{directory}/part*' {target}")
             return f"{files}, {load}"
         table = self.new_table(FORMATS)
         partitions = f".partitionedBy({arguments(table.partitions)})" if table.partitions else ""
@@ -225,7 +225,7 @@ class Statements:
         return f'{text}.saveAsTable("{table.name}")'
 
     def target(self):
-        """A folder to write by its path. It can be that of a table, or of one of its partitions."""
+        """A directory to write by its path. It can be that of a table, or of one of its partitions."""
         tables = [it for it in self.tables.values() if not it.is_hive and not it.has_buckets]
         if tables and self.chance(0.3):
             table = self.dice.choice(tables)
@@ -233,9 +233,9 @@ class Statements:
                 below = f"{table.location}/{table.partitions[0]}=a"
                 return dataclasses.replace(table, location=below, partitions=table.partitions[1:])
             return table
-        folder = self.folder()
-        new = Table("", self.dice.choice(FORMATS), self.dice.choice(PARTITION_COLUMNS), folder)
-        return self.folders.setdefault(folder, new)
+        directory = self.directory()
+        new = Table("", self.dice.choice(FORMATS), self.dice.choice(PARTITION_COLUMNS), directory)
+        return self.directories.setdefault(directory, new)
 
     def save(self):
         target = self.target()
@@ -259,7 +259,7 @@ class Statements:
             table.data = ["id", "v", "w"]
             return self.sql(f"ALTER TABLE {table.name} ADD COLUMNS (w STRING)")
         if kind == "location":
-            table.location = self.folder()
+            table.location = self.directory()
             return self.sql(f"ALTER TABLE {table.name} SET LOCATION '{table.location}'")
         texts = ["ANALYZE TABLE %s COMPUTE STATISTICS", "ALTER TABLE %s SET TBLPROPERTIES ('k' = 'v')", "REFRESH TABLE %s"]
         return self.sql(self.dice.choice(texts) % table.name)
@@ -269,17 +269,17 @@ class Statements:
         one, other = (spec(self.partition(table, 2)) for _ in range(2))
         texts = [
             f"ALTER TABLE {table.name} ADD IF NOT EXISTS{one}",
-            f"ALTER TABLE {table.name} ADD IF NOT EXISTS{one} LOCATION '{self.folder()}'",
+            f"ALTER TABLE {table.name} ADD IF NOT EXISTS{one} LOCATION '{self.directory()}'",
             f"ALTER TABLE {table.name} DROP IF EXISTS{spec(self.partition(table))}",
             f"ALTER TABLE {table.name}{one} RENAME TO{other}",
-            f"ALTER TABLE {table.name}{one} SET LOCATION '{self.folder()}'",
+            f"ALTER TABLE {table.name}{one} SET LOCATION '{self.directory()}'",
             f"MSCK REPAIR TABLE {table.name}{self.maybe(0.5, ' SYNC PARTITIONS')}",
         ]
         return self.sql(self.dice.choice(texts))
 
 
 def default_location(table):
-    """The folder of a managed table."""
+    """The directory of a managed table."""
     return "{tables}/" + table.strip("`").lower()
 
 

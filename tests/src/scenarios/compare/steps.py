@@ -104,7 +104,7 @@ class Setup:
         # Without an object store there are no table formats either.
         self.store = setup.get("store") and pyarrow.fs.S3FileSystem(region="us-east-1", **setup["store"])
         self.hdfs = setup.get("hdfs") and Hdfs(*setup["hdfs"])
-        self.folder = "s3a://lake" if self.store else self.hdfs.url if self.hdfs else setup["folder"]
+        self.directory = "s3a://lake" if self.store else self.hdfs.url if self.hdfs else setup["directory"]
         self.jars = Path(setup["sparkHome"]) / "jars"
         self.all_writers_use_plugin = setup["allWritersUsePlugin"]
         # The address of the Spark server without the plug-in.
@@ -115,8 +115,8 @@ class Setup:
         self.first, self.second = servers[0], servers[-1]
         self.admin = spark_session(self.plain)
 
-    def url_of(self, folder):
-        return folder if self.store else f"file:{folder}"
+    def url_of(self, directory):
+        return directory if self.store else f"file:{directory}"
 
 
 @dataclasses.dataclass
@@ -141,7 +141,7 @@ class Node:
 
 
 class Schema:
-    """A new schema, and an empty folder for files outside of it. Leaving the `with` closes their sessions."""
+    """A new schema, and an empty directory for files outside of it. Leaving the `with` closes their sessions."""
 
     # What changes from run to run in the names of files, and in the catalog.
     VOLATILE = re.compile(
@@ -157,18 +157,18 @@ class Schema:
 
     def __init__(self, setup):
         self.name = f"s{uuid.uuid4().hex[:12]}"
-        self.tables = f"{setup.folder}/schemas/{self.name}"
-        self.folder = f"{setup.folder}/folders/{self.name}"
-        self.create_folders(setup)
+        self.tables = f"{setup.directory}/schemas/{self.name}"
+        self.directory = f"{setup.directory}/directories/{self.name}"
+        self.create_directories(setup)
         self.sessions = []
         setup.admin.sql(f"CREATE SCHEMA {self.name} LOCATION '{self.tables}'")
 
-    def create_folders(self, setup):
+    def create_directories(self, setup):
         self.storage = setup.store or pyarrow.fs.LocalFileSystem()
         if setup.store:
             setup.admin.sql(f"CREATE NAMESPACE ice.{self.name}")
         else:
-            Path(self.folder).mkdir(parents=True)
+            Path(self.directory).mkdir(parents=True)
 
     def __enter__(self):
         return self
@@ -193,7 +193,7 @@ class Schema:
 
     def names(self, **sessions):
         """The names that steps can use."""
-        return {"schema": self.name, "tables": self.tables, "folder": self.folder, "F": functions, **sessions}
+        return {"schema": self.name, "tables": self.tables, "directory": self.directory, "F": functions, **sessions}
 
     def run(self, code, names):
         """Runs a line. Returns its failure, its list of rows as sorted texts, or None."""
@@ -207,7 +207,7 @@ class Schema:
             message = message.replace("[LIBRA_OUTCOME_UNKNOWN] the write failed after its commit had begun: ", IN_COMMIT)
             named = re.search(r"\[([A-Z][A-Z_0-9.]+)\]", message)
             condition = named[1] if named else type(error).__name__
-            # In a folder with two formats, the error depends on which file Spark opens first.
+            # In a directory with two formats, the error depends on which file Spark opens first.
             return Failure(condition.replace("CANNOT_READ_FILE_FOOTER", "NO_HINT"), message[:400], str(error))
         except UnicodeDecodeError:
             return BINARY_AS_TEXT
@@ -226,9 +226,9 @@ class Schema:
         return name if re.match(r"\.?_", name.rpartition("/")[2]) else f"{name} {size}"
 
     def files(self):
-        """All files with their sizes, and all folders. An object store has no folders."""
+        """All files with their sizes, and all directories. An object store has no directories."""
         found = []
-        for root in (self.tables, self.folder):
+        for root in (self.tables, self.directory):
             below = pyarrow.fs.FileSelector(root.removeprefix("s3a://"), recursive=True, allow_not_found=True)
             for entry in self.storage.get_file_info(below):
                 name = self.neutral(entry.path.removeprefix(below.base_dir.rsplit("/", 2)[0] + "/"))

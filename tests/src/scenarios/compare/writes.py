@@ -9,7 +9,7 @@ from statements import Statements
 from steps import Failure, Schema, Step, at_once, count_known, describe, differing, literal
 
 CATALOG = """spark.sql("SHOW TABLE EXTENDED LIKE '*'").collect()"""
-PLACES = "`spark` is in the empty schema `schema`, whose folder is `tables`. `folder` is another empty folder."
+PLACES = "`spark` is in the empty schema `schema`, whose directory is `tables`. `directory` is another empty directory."
 
 
 @dataclasses.dataclass
@@ -18,7 +18,7 @@ class Seen:
 
     outcome: object
     files: list
-    # Whether the step's error names a folder that has only the temporary files of a failed write.
+    # Whether the step's error names a directory that has only the temporary files of a failed write.
     is_blocked_by_leftovers: bool = dataclasses.field(default=False, compare=False)
 
 
@@ -40,8 +40,8 @@ def look_at(table):
 
 def look_at_all(statements):
     steps = [step for table in statements.tables.values() for step in look_at(table)]
-    for folder in statements.folders.values():
-        steps.append(Step(f'spark.read.format("{folder.format}").load({literal(folder.location)}).collect()', "read"))
+    for directory in statements.directories.values():
+        steps.append(Step(f'spark.read.format("{directory.format}").load({literal(directory.location)}).collect()', "read"))
     return [*steps, Step(CATALOG, "read")]
 
 
@@ -64,10 +64,10 @@ def user_files(schema):
 def is_blocked_by_leftovers(schema, outcome):
     """A task of a failed write can create `_temporary` again after Spark has removed it. Timing decides that, not the seed."""
     is_blocked = re.search("LOCATION_ALREADY_EXISTS|non-empty directory", getattr(outcome, "message", ""))
-    folder = is_blocked and re.search(r"(schemas|folders)/SCHEMA/[^' ]+", outcome.message)
-    if not folder:
+    directory = is_blocked and re.search(r"(schemas|directories)/SCHEMA/[^' ]+", outcome.message)
+    if not directory:
         return False
-    below = [name.removeprefix(f"{folder[0]}/") for name in schema.files() if name.startswith(f"{folder[0]}/")]
+    below = [name.removeprefix(f"{directory[0]}/") for name in schema.files() if name.startswith(f"{directory[0]}/")]
     return {name.split("/")[0] for name in below if name} == {"_temporary"}
 
 
@@ -158,7 +158,7 @@ class Pairs(Writes):
     def draw(self, dice):
         # A reader is not isolated from an OVERWRITE, so the queries read no table.
         statements = Statements(dice, may_fail=False, may_read=False)
-        statements.table_names, statements.folder_names = statements.table_names[:1], statements.folder_names[:1]
+        statements.table_names, statements.directory_names = statements.table_names[:1], statements.directory_names[:1]
         steps = draw_settings(dice, self.settings)
         steps += [Step(step.code.replace("spark.", "other.", 1), step.kind) for step in steps]
         steps += [statements.write() for _ in range(dice.randint(1, 3))]

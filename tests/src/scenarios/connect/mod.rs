@@ -73,16 +73,16 @@ impl Scenario for Connect {
         let mut cluster = cluster.start().await?;
         let ports = (1..=3).map(|id| Ok(cluster.node(id)?.connect()));
         let ports: Vec<u16> = ports.collect::<Result<_>>()?;
-        let folder = tempfile::tempdir()?;
-        let folder = folder.path();
+        let directory = tempfile::tempdir()?;
+        let directory = directory.path();
         let notebooks =
-            (0..NOTEBOOKS).map(|number| open_notebook(number, options.seed, &ports, folder));
+            (0..NOTEBOOKS).map(|number| open_notebook(number, options.seed, &ports, directory));
         let notebooks: Vec<_> = notebooks.collect::<Result<_>>()?;
         let kill = async |turn: usize, dice: &mut Dice| {
             let (kind, max_delay_ms) = MOMENTS[turn % MOMENTS.len()];
             let number = match kind {
                 "queued" => until_queued(&cluster, &notebooks).await?,
-                _ => until_begun(kind, folder).await?,
+                _ => until_begun(kind, directory).await?,
             };
             pause(dice, max_delay_ms).await;
             let node = node_of(&notebooks[number], &ports).await?;
@@ -94,7 +94,7 @@ impl Scenario for Connect {
             .fault_loop((9, 100), BURST)
             .run(&mut programs, kill, report)
             .await?;
-        fs::write(folder.join("stop"), "")?;
+        fs::write(directory.join("stop"), "")?;
         for notebook in &notebooks {
             let has_stopped = || async { Ok(notebook.printed()?.contains("notebook stopped")) };
             if let Err(error) = until("a notebook to stop", CELL_WITHIN, has_stopped).await {
@@ -115,7 +115,7 @@ impl Scenario for Connect {
 }
 
 /// Starts unmodified PySpark with `notebook.py`.
-fn open_notebook(number: usize, seed: u64, ports: &[u16], folder: &Path) -> Result<GroupProcess> {
+fn open_notebook(number: usize, seed: u64, ports: &[u16], directory: &Path) -> Result<GroupProcess> {
     let mut addresses: Vec<_> = ports
         .iter()
         .map(|port| format!("127.0.0.1:{port}"))
@@ -134,18 +134,18 @@ fn open_notebook(number: usize, seed: u64, ports: &[u16], folder: &Path) -> Resu
             number.to_string(),
             seed.to_string(),
         ])
-        .arg(folder)
+        .arg(directory)
         .env("USER", &name);
-    GroupProcess::start(&name, command, &folder.join(&name))
+    GroupProcess::start(&name, command, &directory.join(&name))
 }
 
 /// Asks for a cell of this kind. Returns the number of the notebook that has begun it.
-async fn until_begun(kind: &str, folder: &Path) -> Result<usize> {
-    fs::write(folder.join("wanted.new"), kind)?;
-    fs::rename(folder.join("wanted.new"), folder.join("wanted"))?;
+async fn until_begun(kind: &str, directory: &Path) -> Result<usize> {
+    fs::write(directory.join("wanted.new"), kind)?;
+    fs::rename(directory.join("wanted.new"), directory.join("wanted"))?;
     until_some("a notebook to begin the cell", CELL_WITHIN, || async {
         Ok((0..NOTEBOOKS)
-            .find(|number| fs::remove_file(folder.join(format!("begun-{number}"))).is_ok()))
+            .find(|number| fs::remove_file(directory.join(format!("begun-{number}"))).is_ok()))
     })
     .await
 }

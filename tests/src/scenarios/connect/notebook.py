@@ -1,6 +1,6 @@
-"""A notebook of `libra-chaos connect`: `notebook.py TARGET NUMBER SEED FOLDER`.
+"""A notebook of `libra-chaos connect`: `notebook.py TARGET NUMBER SEED DIRECTORY`.
 
-Runs cells one after another, until FOLDER has a file `stop`. TARGET has the addresses of all coordinators, in gRPC's
+Runs cells one after another, until DIRECTORY has a file `stop`. TARGET has the addresses of all coordinators, in gRPC's
 form for a name with several addresses. Prints the id of its session, and the outcome of each cell.
 """
 
@@ -24,7 +24,7 @@ from pyspark.sql.connect import functions as F
 from pyspark.sql.connect.client import ChannelBuilder
 from pyspark.sql.connect.session import SparkSession
 
-TARGET, NUMBER, SEED, FOLDER = sys.argv[1], int(sys.argv[2]), int(sys.argv[3]), pathlib.Path(sys.argv[4])
+TARGET, NUMBER, SEED, DIRECTORY = sys.argv[1], int(sys.argv[2]), int(sys.argv[3]), pathlib.Path(sys.argv[4])
 TABLE = f"notebook_{NUMBER}"
 # Rows of a download: 64 bytes each, 20 MB.
 ROWS, PARTITIONS = 320_000, 16
@@ -120,7 +120,7 @@ def slow(spark, marker, _):
 
 def upload(spark, marker, dice):
     content = dice.randbytes(UPLOAD_BYTES)
-    path = FOLDER / f"upload-{marker}"
+    path = DIRECTORY / f"upload-{marker}"
     path.write_bytes(content)
     spark.addArtifact(str(path), file=True)
     path.unlink()
@@ -151,9 +151,9 @@ CELLS = {short: 5, long: 4, insert: 3, action: 3, download: 3, slow: 1, upload: 
 def next_cell(dice):
     """Chooses the kind of cell that the next kill waits for, if no other notebook has taken it. Otherwise a random one."""
     try:
-        taken = (FOLDER / "wanted").rename(FOLDER / f"taken-{NUMBER}")
+        taken = (DIRECTORY / "wanted").rename(DIRECTORY / f"taken-{NUMBER}")
         wanted = taken.read_text()
-        taken.rename(FOLDER / f"begun-{NUMBER}")
+        taken.rename(DIRECTORY / f"begun-{NUMBER}")
         return globals()[wanted]
     except FileNotFoundError:
         return dice.choices(list(CELLS), CELLS.values())[0]
@@ -169,7 +169,7 @@ def main():
     dice = random.Random(SEED * 1000 + NUMBER)
     # Markers have 18 digits, and the ranges of different cells do not overlap.
     marker = 10**17 + NUMBER * 10**14
-    while not (FOLDER / "stop").exists():
+    while not (DIRECTORY / "stop").exists():
         cell = next_cell(dice)
         marker += 10**4
         calls.forget()

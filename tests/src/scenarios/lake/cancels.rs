@@ -185,15 +185,15 @@ async fn interrupt_notebooks(
             State::Succeeded => publishes(request, format),
             _ => writes_rows(request),
         });
-        let folder = tempfile::tempdir()?;
-        let (node, file) = (site.cluster.node(1)?, folder.path().join("now"));
+        let directory = tempfile::tempdir()?;
+        let (node, file) = (site.cluster.node(1)?, directory.path().join("now"));
         let url = format!("sc://127.0.0.1:{}/;user_id=notebook", node.connect());
         let mut command = pyspark()?;
         command
             .args(["-c", NOTEBOOK, &url, table, marker])
             .arg(&file);
         let mut notebook =
-            GroupProcess::start("the notebook", command, &folder.path().join("log"))?;
+            GroupProcess::start("the notebook", command, &directory.path().join("log"))?;
         let held = held.await.with_context(|| notebook.tail(10))?;
         let running = node.api.statements("state=running").await?.statements;
         let job = &running.first().context("the write does not run")?.job_id;

@@ -18,9 +18,9 @@ async fn begin_held(
     table: &str,
     in_commit: bool,
 ) -> Result<(String, HeldRequest)> {
-    let folder = format!("/{table}/");
+    let directory = format!("/{table}/");
     let held = site.lake.store.proxy.hold(move |it| {
-        it.contains(&folder)
+        it.contains(&directory)
             && it.starts_with("PUT ")
             && it.ends_with(".parquet")
             && publishes(it, "parquet") == in_commit

@@ -32,7 +32,7 @@ pub(super) struct Lake {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
-    /// How many requests the store gets, and for which folders.
+    /// How many requests the store gets, and for which directories.
     Requests,
     /// The committers of s3a.
     Committers,

@@ -21,13 +21,13 @@ const RACE_TIME: Duration = Duration::from_millis(700);
 const UNKNOWN: &str = "LIBRA_OUTCOME_UNKNOWN";
 /// How table formats refuse the second of two writes that conflict.
 const CONFLICTS: [&str; 3] = ["DELTA_CONCURRENT", "conflicting", "CommitFailedException"];
-/// The batch runs each statement that appears in a folder, and writes its error there.
+/// The batch runs each statement that appears in a directory, and writes its error there.
 const PROGRAM: &str = r#"
 import pathlib, sys, time
 from pyspark.sql import SparkSession
-spark, folder = SparkSession.builder.getOrCreate(), pathlib.Path(sys.argv[1])
-while folder.exists():
-    for file in folder.glob("*.sql"):
+spark, directory = SparkSession.builder.getOrCreate(), pathlib.Path(sys.argv[1])
+while directory.exists():
+    for file in directory.glob("*.sql"):
         try:
             spark.sql(file.read_text())
             file.write_text("")
@@ -43,12 +43,12 @@ pub(super) async fn run(
     dice: &mut Dice,
     report: &mut Report,
 ) -> Result<()> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let api = site.cluster.any()?;
     api.send(api.request(Method::PUT, "files/writer.py").body(PROGRAM))
         .await?
         .expect(&[200])?;
-    let batch = json!({"file": "libra:writer.py", "args": [folder.path()]});
+    let batch = json!({"file": "libra:writer.py", "args": [directory.path()]});
     api.send(api.request(Method::POST, "batches").json(&batch))
         .await?
         .expect(&[201])?;
@@ -64,7 +64,7 @@ pub(super) async fn run(
                 // The third writer is the batch.
                 write(
                     users.get((turn + it) % 3),
-                    folder.path(),
+                    directory.path(),
                     writes[it].0.sql(table, writes[it].1),
                 )
             });
@@ -118,12 +118,12 @@ fn may_be_unknown(error: &str, format: &str) -> bool {
 }
 
 /// Runs a statement as this user, or in the batch. Returns its error, or an empty text.
-async fn write(user: Option<&User>, folder: &Path, sql: String) -> Result<String> {
+async fn write(user: Option<&User>, directory: &Path, sql: String) -> Result<String> {
     if let Some(user) = user {
         let error = user.ended(&user.begin(&sql).await?).await?.error;
         return Ok(error.map(|it| format!("{it:?}")).unwrap_or_default());
     }
-    let [new, ready, done] = ["new", "sql", "done"].map(|it| folder.join(format!("next.{it}")));
+    let [new, ready, done] = ["new", "sql", "done"].map(|it| directory.join(format!("next.{it}")));
     fs::write(&new, sql)?;
     fs::rename(new, ready)?;
     let error = until_some("the batch to write", TIME_LIMIT, || async {

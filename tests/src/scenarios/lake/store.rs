@@ -112,13 +112,13 @@ async fn nothing_outside_of_a_table_is_touched(
     Ok(())
 }
 
-/// Whether s3a needs this request for the folder of `team.t`.
+/// Whether s3a needs this request for the directory of `team.t`.
 fn is_for_the_table(request: &str) -> bool {
     let words = Vec::from_iter(request.split([' ', '?', '&']));
     let listed = words.iter().find_map(|it| it.strip_prefix("prefix="));
     let key = listed.unwrap_or(words[1].trim_start_matches("/lake/"));
     match (words[0], key) {
-        // s3a asks whether the folder above exists, and keeps it by a marker when it becomes empty.
+        // s3a asks whether the directory above exists, and keeps it by a marker when it becomes empty.
         ("HEAD", "teams/db" | "teams/db/") | ("PUT", "teams/db/") => true,
         ("GET", "teams/db/") => words.contains(&"max-keys=2"),
         // A bulk delete names its files in the body.
@@ -224,10 +224,10 @@ pub(super) async fn committers(site: &Site, report: &mut Report) -> Result<()> {
         "SET mapreduce.outputcommitter.factory.class={factory}"
     ))
     .await?;
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     ben.create(
         "manifest",
-        &format!("parquet LOCATION 'file:{}'", folder.path().display()),
+        &format!("parquet LOCATION 'file:{}'", directory.path().display()),
     )
     .await?;
     let doctor = admin(&node, "doctor").await?.expect(1)?.out;

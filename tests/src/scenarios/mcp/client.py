@@ -32,7 +32,7 @@ async def openai():
 
 
 async def langchain():
-    # It needs `mcp` 1.x, which is in a folder of its own.
+    # It needs `mcp` 1.x, which is in a directory of its own.
     sys.path.insert(0, f"{sys.prefix}/mcp-1")
     from langchain_mcp_adapters.client import MultiServerMCPClient
 

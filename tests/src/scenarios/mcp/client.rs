@@ -14,7 +14,7 @@ pub(super) const KINDS: [&str; 5] = ["mcp", "openai-agents", "langchain", "npm-s
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(180);
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/scenarios/mcp");
 
-/// Returns the folder of the clients.
+/// Returns the directory of the clients.
 pub(super) async fn install() -> Result<PathBuf> {
     let installed = Command::new(format!("{SOURCES}/install.sh"))
         .output()
@@ -37,14 +37,14 @@ impl Client {
     /// Connects, and checks the list of tools.
     pub(super) async fn start(
         kind: &'static str,
-        folder: &Path,
+        directory: &Path,
         url: &str,
         token: &str,
     ) -> Result<Self> {
         let (program, script) = match kind.starts_with("npm") {
-            true => ("node".into(), folder.join("client.mjs")),
+            true => ("node".into(), directory.join("client.mjs")),
             false => (
-                folder.join("bin/python"),
+                directory.join("bin/python"),
                 Path::new(SOURCES).join("client.py"),
             ),
         };

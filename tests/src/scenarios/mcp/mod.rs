@@ -29,7 +29,7 @@ pub(super) struct Mcp {}
 
 impl Scenario for Mcp {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let (folder, spark) = tokio::try_join!(
+        let (directory, spark) = tokio::try_join!(
             client::install(),
             SparkServer::builder().with_plugin().cores(8).start()
         )?;
@@ -48,7 +48,7 @@ impl Scenario for Mcp {
         let start = |kind, user: &str| {
             Client::start(
                 kind,
-                &folder,
+                &directory,
                 &url,
                 tokens[user].as_str().unwrap_or_default(),
             )

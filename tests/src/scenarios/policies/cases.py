@@ -210,17 +210,17 @@ def plans_and_counts_tell_nothing(format):
 
 
 def partitions_are_pruned_and_errors_name_no_file():
-    folder = tempfile.mkdtemp()
-    admin.sql(f"GRANT PATH ON 'file:{folder}' TO alice")
-    table = new_table("SELECT * FROM VALUES (1, 'a'), (2, 'b'), (3, 'SECRET') v(id, p)", f"USING parquet PARTITIONED BY (p) LOCATION 'file:{folder}'")
+    directory = tempfile.mkdtemp()
+    admin.sql(f"GRANT PATH ON 'file:{directory}' TO alice")
+    table = new_table("SELECT * FROM VALUES (1, 'a'), (2, 'b'), (3, 'SECRET') v(id, p)", f"USING parquet PARTITIONED BY (p) LOCATION 'file:{directory}'")
     alice.sql(f"CREATE POLICY p ON {table} ROW FILTER (id < 3)")
-    shell(f"for file in {folder}/p=SECRET/*.parquet; do echo 'not Parquet' > $file; done")
+    shell(f"for file in {directory}/p=SECRET/*.parquet; do echo 'not Parquet' > $file; done")
     equal(bob.sql(f"SELECT id FROM {table} WHERE p = 'a'"), [[1]])
     equal(bob.sql(f"SELECT id FROM {table} JOIN VALUES ('b') v(q) ON p = q WHERE q IN ('b', 'c')"), [[2]])
     for run in (bob.sql, over_connect(spark)):
         without_mark(fails(lambda: run(f"SELECT id FROM {table}"), "FAILED_READ_FILE"), "the error")
     fails(lambda: alice.sql(f"SELECT id FROM {table}"), "SECRET")
-    shell(f"rm -r {folder}")
+    shell(f"rm -r {directory}")
 
 
 def own_mistakes_stay_readable_and_errors_keep_their_state():
@@ -387,11 +387,11 @@ def dbt_inspects_and_copies_a_protected_source(format):
         "profiles.yml": "hr: {target: t, outputs: {t: {type: spark, method: session, host: none, schema: %s}}}" % it.twin,
         "models/copy.sql": "{{ config(materialized='table') }} SELECT {{ %s | map(attribute='name') | join(',') }} FROM %s" % (columns, it.pay),
     }
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "models").mkdir()
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "models").mkdir()
         for name, text in files.items():
-            Path(folder, name).write_text(text)
-        subprocess.run([Path(sys.executable).with_name("dbt"), "run"], cwd=folder, env=os.environ | {"SPARK_REMOTE": remote("bob")}, check=True)
+            Path(directory, name).write_text(text)
+        subprocess.run([Path(sys.executable).with_name("dbt"), "run"], cwd=directory, env=os.environ | {"SPARK_REMOTE": remote("bob")}, check=True)
     equal(bob.sql(f"SELECT * FROM {it.twin}.copy ORDER BY id"), bob.sql(f"SELECT * FROM {it.pay} ORDER BY id"))
 
 

@@ -1,4 +1,4 @@
-//! Bob attacks tables with row filters and masks. This file starts the processes for the scripts of this folder.
+//! Bob attacks tables with row filters and masks. This file starts the processes for the scripts of this directory.
 //!
 //! **Invariant (I23):** each query equals that on a twin table, and no hidden value reaches Bob.
 //!
@@ -49,10 +49,10 @@ enum Part {
 
 impl Scenario for Policies {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let folder = tempfile::tempdir()?;
-        let jar = folder.path().join("libra-spark.jar");
+        let directory = tempfile::tempdir()?;
+        let jar = directory.path().join("libra-spark.jar");
         if self.without_barrier {
-            build_with_edits(folder.path(), &jar, &[WITHOUT_BARRIER])?;
+            build_with_edits(directory.path(), &jar, &[WITHOUT_BARRIER])?;
         }
         let catalog = Catalog::start(self.lake).await?;
         let spark = || -> Result<SparkBuilder> {
@@ -86,7 +86,7 @@ impl Scenario for Policies {
         let count = options.count(100, 3_000);
         let order = json!({
             "formats": formats, "nodes": nodes.map(|it| it.api.base()), "thrift": nodes[1].thrift(),
-            "livy": nodes[2].livy(), "seed": options.seed, "count": count, "outcome": folder.path().join("outcome"),
+            "livy": nodes[2].livy(), "seed": options.seed, "count": count, "outcome": directory.path().join("outcome"),
         });
         if self.has(Part::Cases) {
             let ended = run_script("cases.py", nodes[0], &tokens, &order).await;
@@ -94,7 +94,7 @@ impl Scenario for Policies {
         }
         if self.without_barrier || self.has(Part::Generator) {
             run_script("generator.py", nodes[0], &tokens, &order).await?;
-            let outcome = std::fs::read_to_string(folder.path().join("outcome"))?;
+            let outcome = std::fs::read_to_string(directory.path().join("outcome"))?;
             self.judge(serde_json::from_str(&outcome)?, count, report);
         }
         drop(cluster);

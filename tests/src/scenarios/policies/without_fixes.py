@@ -27,23 +27,23 @@ FAULTS = [
 WITHOUT_CHECK = ("policies/VerifyBarriers", "!mark.isVerified", "false")
 
 
-def patch(jar, folder, edits):
+def patch(jar, directory, edits):
     for name, fix, fault in edits:
         source = (PLUGIN / f"src/main/java/org/libra/spark/{name}.java").read_text()
         assert fix in source, f"{name} no longer has `{fix}`"
-        (folder / f"{Path(name).name}.java").write_text(source.replace(fix, fault))
+        (directory / f"{Path(name).name}.java").write_text(source.replace(fix, fault))
     class_path = f"{jar}:{os.environ['SPARK_HOME']}/jars/*"
-    subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-encoding", "UTF-8", "-proc:none", "-cp", class_path, "-d", folder, *folder.glob("*.java")], check=True)
-    subprocess.run(["jar", "--update", "--file", jar, "-C", folder, "org"], check=True)
+    subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-encoding", "UTF-8", "-proc:none", "-cp", class_path, "-d", directory, *directory.glob("*.java")], check=True)
+    subprocess.run(["jar", "--update", "--file", jar, "-C", directory, "org"], check=True)
 
 
 missed = []
 with tempfile.TemporaryDirectory() as work:
     subprocess.run([PLUGIN / "build.sh", f"{work}/plug-in.jar"], check=True)
     for fault, *edit, pattern in FAULTS:
-        folder = Path(tempfile.mkdtemp(dir=work))
-        jar = shutil.copy(f"{work}/plug-in.jar", folder)
-        patch(jar, folder, [edit, WITHOUT_CHECK])
+        directory = Path(tempfile.mkdtemp(dir=work))
+        jar = shutil.copy(f"{work}/plug-in.jar", directory)
+        patch(jar, directory, [edit, WITHOUT_CHECK])
         variables = os.environ | {"LIBRA_TEST_PLUGIN": jar, "LIBRA_TEST_POLICY_CASES": "1000"}
         ended = subprocess.run([PLUGIN / "test.sh", "PolicyGeneratorTest"], env=variables, stdout=subprocess.PIPE, text=True)
         found = re.search(r"(?s)Difference in case .*?but was: [^\n]*", ended.stdout)

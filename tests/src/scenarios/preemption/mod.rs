@@ -49,12 +49,12 @@ pub async fn run_script(spark: SparkBuilder, script: &str, arguments: &[String])
 /// If a process does not start, or the script fails.
 pub async fn run_script_on(spark: &str, script: &str, arguments: &[String]) -> Result<String> {
     let libra = Libra::on(spark).start().await?;
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let mut python = Command::from(pyspark()?);
     python
         .arg(format!("{}/{script}", env!("CARGO_MANIFEST_DIR")))
         .args(arguments)
-        .current_dir(folder.path())
+        .current_dir(directory.path())
         .env("PROGRAM", libra_binary()?)
         .env("REST", libra.api.base())
         .env("GRPC_PORT", libra.grpc().to_string())

@@ -43,10 +43,10 @@ pub(super) struct Restarts {}
 
 impl Scenario for Restarts {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let folder = tempfile::tempdir()?;
-        let folder = folder.path();
-        fs::create_dir(folder.join("input"))?;
-        fs::write(folder.join("starts"), "")?;
+        let directory = tempfile::tempdir()?;
+        let directory = directory.path();
+        fs::create_dir(directory.join("input"))?;
+        fs::write(directory.join("starts"), "")?;
         let mut cluster = start_cluster().await?;
         let api = cluster.api(1)?.clone();
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join(EXAMPLE);
@@ -60,7 +60,7 @@ impl Scenario for Restarts {
         let request = SubmitBatchRequest {
             file: "libra:stream.py".to_owned(),
             py_files: vec!["libra:ingest_orders.py".to_owned()],
-            args: vec![folder.display().to_string()],
+            args: vec![directory.display().to_string()],
             conf: SETTINGS
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .into(),
@@ -70,16 +70,16 @@ impl Scenario for Restarts {
         let id = submit(&api, &request).await?.batch_id;
         let mut kills = Report::default();
         let fault = async |turn: usize, dice: &mut Dice| {
-            kill(&mut cluster, folder, turn, dice, &mut kills).await
+            kill(&mut cluster, directory, turn, dice, &mut kills).await
         };
-        let mut source = [Source { folder, files: 0 }];
+        let mut source = [Source { directory, files: 0 }];
         options
             .fault_loop((5, 20), 1)
             .run(&mut source, fault, report)
             .await?;
         report.merge(kills);
 
-        fs::write(folder.join("stop"), "")?;
+        fs::write(directory.join("stop"), "")?;
         let batch = ended(&api, &id, TIME_LIMIT).await?;
         let log = api
             .get(&format!("batches/{id}/log"))
@@ -96,10 +96,10 @@ impl Scenario for Restarts {
         {
             report.broken(format!("the log has {logged} attempts of {batch:?}"));
         }
-        if folder.join("overlap").exists() {
+        if directory.join("overlap").exists() {
             report.broken("a program has begun before the end of its predecessor");
         }
-        report.check_writes(serde_json::from_slice(&fs::read(folder.join("counts"))?)?);
+        report.check_writes(serde_json::from_slice(&fs::read(directory.join("counts"))?)?);
         Ok(())
     }
 }
@@ -138,12 +138,12 @@ async fn start_cluster() -> Result<Cluster> {
 /// Injects one fault, and returns its name. If it ends the program, waits for the next one.
 async fn kill(
     cluster: &mut Cluster,
-    folder: &Path,
+    directory: &Path,
     turn: usize,
     dice: &mut Dice,
     report: &mut Report,
 ) -> Result<String> {
-    let starts = || fs::read_to_string(folder.join("starts"));
+    let starts = || fs::read_to_string(directory.join("starts"));
     let before = starts()?;
     let pid = |index| Pid::from_raw(before.lines().last()?.split(' ').nth(index)?.parse().ok()?);
     let (driver, spark) = pid(0).zip(pid(1)).context("no program")?;
@@ -151,9 +151,9 @@ async fn kill(
     // Rows are doubled most easily if Delta has a commit that the checkpoint lacks.
     let is_between_commits = || {
         let next =
-            (0..u32::MAX).find(|it| !folder.join(format!("checkpoint/commits/{it}")).exists());
+            (0..u32::MAX).find(|it| !directory.join(format!("checkpoint/commits/{it}")).exists());
         next.is_some_and(|it| {
-            folder
+            directory
                 .join(format!("table/_delta_log/{it:020}.json"))
                 .exists()
         })
@@ -202,23 +202,23 @@ async fn kill(
 
 /// Writes the input. Each file becomes one batch of the stream.
 struct Source<'a> {
-    folder: &'a Path,
+    directory: &'a Path,
     files: usize,
 }
 
 impl Client for Source<'_> {
     async fn step(&mut self, report: &mut Report) -> Result<()> {
-        let (folder, file) = (self.folder, self.files);
+        let (directory, file) = (self.directory, self.files);
         let rows: Vec<_> = (0..ROWS_PER_FILE)
             .map(|row| format!("{file}-{row}"))
             .collect();
-        fs::write(folder.join("next"), rows.join(",9.99\n") + ",9.99")?;
-        fs::rename(folder.join("next"), folder.join(format!("input/{file}")))?;
+        fs::write(directory.join("next"), rows.join(",9.99\n") + ",9.99")?;
+        fs::rename(directory.join("next"), directory.join(format!("input/{file}")))?;
         for row in rows {
             report.wrote(row, true);
         }
         self.files += 1;
-        let commit = folder.join(format!("checkpoint/commits/{file}"));
+        let commit = directory.join(format!("checkpoint/commits/{file}"));
         until("the stream to take a file", TIME_LIMIT, || async {
             Ok(commit.exists())
         })

@@ -12,7 +12,7 @@ from libra_kit import equal, eventually, fails, fetch_json, request, run_cases, 
 from libra_kit.users import REST, add_user, api, call, connect, rest, session, shell
 
 ORDER = json.loads(sys.argv[5])
-FOLDER, LIFE = Path(ORDER["folder"]), ORDER["life"]
+DIRECTORY, LIFE = Path(ORDER["directory"]), ORDER["life"]
 USERS = ["alice", "bob"]
 alice, bob = map(rest, USERS)
 # The beginning of each program. `tokens` are those that it has now, each with its password.
@@ -35,9 +35,9 @@ def hdfs(path, operation, method="PUT", **parameters):
     return fetch_json(method, f"{ORDER['webHdfs']}/webhdfs/v1/{path}?{query}")
 
 
-def owners(folder):
-    """The owners of the data files in a folder."""
-    entries = hdfs(folder, "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]
+def owners(directory):
+    """The owners of the data files in a directory."""
+    entries = hdfs(directory, "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]
     return {it["owner"] for it in entries if it["pathSuffix"].startswith("part-")}
 
 
@@ -73,7 +73,7 @@ def process_of(user, source=""):
     return int(name.split("@")[0])
 
 
-def each_user_reads_only_their_own_private_folder():
+def each_user_reads_only_their_own_private_directory():
     write = lambda user: api(user).submit(f"INSERT OVERWRITE DIRECTORY '/user/{user}/private' USING csv SELECT 'of {user}'")
     # Both servers start at the same time.
     for user, statement in [(it, write(it)) for it in USERS]:
@@ -90,7 +90,7 @@ def both_users_insert_into_one_table():
         create_common_table(name, definition)
         alice(f"INSERT INTO {name} VALUES (1)")
         bob(f"INSERT INTO {name} VALUES (2)")
-        # Bob's write begins and ends while Alice's has its temporary folder.
+        # Bob's write begins and ends while Alice's has its temporary directory.
         slow = api("alice").submit(f"INSERT INTO {name} SELECT 3 FROM range(1) WHERE reflect('java.lang.Thread', 'sleep', 8000L) != ''")
         names = lambda: [it["pathSuffix"] for it in hdfs(f"warehouse/{name}", "LISTSTATUS", "GET")["FileStatuses"]["FileStatus"]]
         wait_until("Alice writes", lambda: any(it.startswith(("_temporary", ".hive-staging")) for it in names()))
@@ -142,7 +142,7 @@ assert not Path(os.environ.get("KRB5CCNAME", "none").removeprefix("FILE:")).exis
 spark.range(3).write.saveAsTable("of_batch")
 try:
     spark.read.csv("/user/alice").collect()
-    sys.exit("Bob has read Alice's folder")
+    sys.exit("Bob has read Alice's directory")
 except Exception as error:
     assert "Permission denied: user=bob" in str(error), error
 """)
@@ -152,7 +152,7 @@ except Exception as error:
 
 def each_user_keeps_secrets_across_the_death_of_their_server():
     for user in USERS:
-        # The word makes the plug-in encrypt the view, with a key in the user's folder.
+        # The word makes the plug-in encrypt the view, with a key in the user's directory.
         rest(user)(f"CREATE TEMPORARY VIEW passwords AS SELECT 'of {user}'")
         equal(hdfs(f"user/{user}/_libra", "GETFILESTATUS", "GET")["FileStatus"]["permission"], "700")
     driver = process_of("bob")
@@ -174,23 +174,23 @@ def long_work_begins():
     """Each piece of work needs HDFS and the metastore again when the file `go` exists, or each few seconds."""
     create_common_table("late")
     batch = submit_program("alice", f"""
-Path("{FOLDER}/first.new").write_text(json.dumps(tokens()))
-os.rename("{FOLDER}/first.new", "{FOLDER}/first")
-while not Path("{FOLDER}/go").exists():
+Path("{DIRECTORY}/first.new").write_text(json.dumps(tokens()))
+os.rename("{DIRECTORY}/first.new", "{DIRECTORY}/first")
+while not Path("{DIRECTORY}/go").exists():
     time.sleep(0.5)
 spark.range(10, 11).write.insertInto("late")
-Path("{FOLDER}/last").write_text(json.dumps(tokens()))
+Path("{DIRECTORY}/last").write_text(json.dumps(tokens()))
 """)
     rows = session("bob").readStream.format("rate").load().select("value").writeStream.trigger(processingTime="10 seconds")
     rows.option("checkpointLocation", "/user/bob/checkpoint").start("/user/bob/stream")
-    wait_until("the batch runs", (FOLDER / "first").exists, 900)
+    wait_until("the batch runs", (DIRECTORY / "first").exists, 900)
     sleep = f"reflect('java.lang.Thread', 'sleep', {(2 * LIFE + 10) * 1000}L)"
     statement = api("alice").submit(f"INSERT INTO late SELECT 20 FROM range(0, 1, 1, 1) WHERE {sleep} != ''")
-    (FOLDER / "work").write_text(json.dumps([batch, statement]))
+    (DIRECTORY / "work").write_text(json.dumps([batch, statement]))
 
 
 def only_the_admitted_driver_gets_tokens():
-    batch, _ = json.loads((FOLDER / "work").read_text())
+    batch, _ = json.loads((DIRECTORY / "work").read_text())
     servers = json.loads(shell("libra admin --output json servers list"))["servers"]
     assert len(servers) == 2, servers
     for path in [f"batches/{batch}", *(f"servers/{it['id']}" for it in servers)]:
@@ -200,13 +200,13 @@ def only_the_admitted_driver_gets_tokens():
 
 
 def the_first_tokens_have_expired():
-    [first] = [it[1] for it in json.loads((FOLDER / "first").read_text()) if it[0] == "HDFS_DELEGATION_TOKEN"]
+    [first] = [it[1] for it in json.loads((DIRECTORY / "first").read_text()) if it[0] == "HDFS_DELEGATION_TOKEN"]
     fails(lambda: fetch_json("GET", f"{ORDER['webHdfs']}/webhdfs/v1/?op=LISTSTATUS&delegation={first}"), "expired")
 
 
 def a_statement_and_a_batch_outlive_their_first_tokens():
-    batch, statement = json.loads((FOLDER / "work").read_text())
-    (FOLDER / "go").touch()
+    batch, statement = json.loads((DIRECTORY / "work").read_text())
+    (DIRECTORY / "go").touch()
     api("alice").rows_of(statement)
     equal(api("alice").current(statement).get("attempts", 1), 1)
     succeeds(batch)
@@ -231,14 +231,14 @@ def a_late_executor_gets_tokens():
 
 
 def no_token_is_in_a_log_a_backup_or_the_settings():
-    known = [it for name in ("first", "last") for it in json.loads((FOLDER / name).read_text())]
+    known = [it for name in ("first", "last") for it in json.loads((DIRECTORY / name).read_text())]
     secrets = [form for _, text, password in known for form in forms_of(text, bytes.fromhex(password))]
     # Each token file begins with these letters, whoever has got it.
     secrets += [b"HDTS\0", base64.b64encode(b"HDTS\0")[:6]]
-    batch, _ = json.loads((FOLDER / "work").read_text())
-    shell(f"libra admin backup {FOLDER}/backup")
-    files = [FOLDER / "backup", FOLDER / "coordinators.log", *Path(ORDER["hadoop"]).glob("containers/**/*")]
-    files += [it for folder in ORDER["data"] for it in Path(folder).rglob("*")]
+    batch, _ = json.loads((DIRECTORY / "work").read_text())
+    shell(f"libra admin backup {DIRECTORY}/backup")
+    files = [DIRECTORY / "backup", DIRECTORY / "coordinators.log", *Path(ORDER["hadoop"]).glob("containers/**/*")]
+    files += [it for directory in ORDER["data"] for it in Path(directory).rglob("*")]
     texts = {"the batch's log": log_of(batch).encode(), "the settings": str(alice("SET")).encode()}
     for file in files:
         # Only the token files for spark-submit have tokens, and only their owner can read them.
@@ -256,8 +256,8 @@ def forms_of(text, password):
 
 
 GROUPS = {
-    "folders": [
-        each_user_reads_only_their_own_private_folder,
+    "directories": [
+        each_user_reads_only_their_own_private_directory,
         both_users_insert_into_one_table,
         a_table_that_hdfs_closes_stays_unchanged,
         users_share_no_result_and_get_no_exact_shortcut,

@@ -37,8 +37,8 @@ pub(super) struct RunAs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
-    /// Private folders, a common table, results, and a user whom Hadoop refuses.
-    Folders,
+    /// Private directories, a common table, results, and a user whom Hadoop refuses.
+    Directories,
     /// A batch, and drivers that die or hang.
     Drivers,
     /// Long work, while coordinators and the KDC are killed.
@@ -52,9 +52,9 @@ impl Scenario for RunAs {
         let has = |part| self.only.is_empty() || self.only.contains(&part);
         let life = Duration::from_mins(options.pick(1, 3));
         let mut hadoop = SecureHadoop::start(self.on, life).await?;
-        if has(Part::Folders) || has(Part::Drivers) || has(Part::Renewal) {
+        if has(Part::Directories) || has(Part::Drivers) || has(Part::Renewal) {
             let mut site = Site::start(&mut hadoop, self.on, life, has(Part::Renewal)).await?;
-            for (part, group) in [(Part::Folders, "folders"), (Part::Drivers, "drivers")] {
+            for (part, group) in [(Part::Directories, "directories"), (Part::Drivers, "drivers")] {
                 if has(part) {
                     note_end(&format!("cases of {group}"), site.run(group).await, report);
                 }
@@ -76,7 +76,7 @@ struct Site<'a> {
     tokens: String,
     on: Drivers,
     life: Duration,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl<'a> Site<'a> {
@@ -104,7 +104,7 @@ impl<'a> Site<'a> {
             hadoop,
             on,
             life,
-            folder: tempfile::tempdir()?,
+            directory: tempfile::tempdir()?,
         })
     }
 
@@ -116,7 +116,7 @@ impl<'a> Site<'a> {
             .into_iter()
             .map(|id| self.cluster.node(id));
         let nodes = nodes.collect::<Result<Vec<_>>>()?;
-        let logs = self.folder.path().join("coordinators.log");
+        let logs = self.directory.path().join("coordinators.log");
         fs::write(
             logs,
             nodes
@@ -126,8 +126,8 @@ impl<'a> Site<'a> {
         )?;
         let [hdfs, web] = self.hadoop.hadoop.hdfs_urls();
         let order = json!({
-            "group": group, "hdfs": hdfs, "webHdfs": web, "folder": self.folder.path(), "life": self.life.as_secs(),
-            "on": self.on.to_possible_value().context("no name")?.get_name(), "hadoop": self.hadoop.hadoop.folder(),
+            "group": group, "hdfs": hdfs, "webHdfs": web, "directory": self.directory.path(), "life": self.life.as_secs(),
+            "on": self.on.to_possible_value().context("no name")?.get_name(), "hadoop": self.hadoop.hadoop.directory(),
             "data": nodes.iter().map(|it| it.data_dir()).collect::<Vec<_>>(),
         });
         let running = *self.cluster.running().first().context("no node runs")?;
@@ -165,7 +165,7 @@ impl<'a> Site<'a> {
 /// Makes one mistake after the other with one running node, and then cures them all.
 async fn check_doctor(hadoop: &mut SecureHadoop) -> Result<()> {
     const PRINCIPAL: &str = "libra/doctor";
-    let keytab = hadoop.hadoop.folder().join("doctor.keytab");
+    let keytab = hadoop.hadoop.directory().join("doctor.keytab");
     fs::copy(hadoop.kdc.keytab(&["somebody"])?, &keytab)?;
     let old_keys = hadoop.kdc.keytab(&[PRINCIPAL])?;
     let mut node = Libra::on(NOWHERE)

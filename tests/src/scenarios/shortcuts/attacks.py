@@ -14,7 +14,7 @@ import pyarrow.parquet
 
 from libra_kit import HttpError, LivySession, Rest, equal, fails, request, spark_session, wait_until
 from world import (
-    FORMATS, IS_LAKE, NODES, ORDER, STALENESS_SECONDS, TOKENS, Counter, Reader, Session, admin, connect, folder, is_shortcut, libra,
+    FORMATS, IS_LAKE, NODES, ORDER, STALENESS_SECONDS, TOKENS, Counter, Reader, Session, admin, connect, directory, is_shortcut, libra,
     new_name, reading, require,
 )
 
@@ -90,7 +90,7 @@ def a_hit_needs_no_spark_and_outlasts_writes_of_other_tables():
 
 @attack(applies=not IS_LAKE)
 def attack_1_a_query_between_the_commit_and_the_new_partitions():
-    place = folder(new_name())
+    place = directory(new_name())
     counter, writer = Counter("partitioned", place), Session("admin")
     # A query of all partitions would see them change while it runs, and leave no shortcut.
     queries = [f"SELECT count(*) FROM {counter.name} WHERE p = {p}" for p in range(1, 100, 20)]
@@ -120,7 +120,7 @@ def attack_2_commits_and_procedures_of_table_formats():
 
 @attack(quick=True)
 def attack_3_a_partition_in_another_table_and_a_wildcard():
-    place = folder(new_name())
+    place = directory(new_name())
     inner, outer = Counter("parquet", place), Counter("partitioned")
     admin.sql(f"ALTER TABLE {outer.name} ADD PARTITION (p = 9) LOCATION '{place}'")
     wildcard = f"SELECT max(n) FROM parquet.`{place}/*.parquet`"
@@ -136,9 +136,9 @@ def attack_3_a_partition_in_another_table_and_a_wildcard():
 
 @attack(applies=not IS_LAKE)
 def attack_4_a_batch_writes_without_spark():
-    place, name = folder(new_name()), new_name()
+    place, name = directory(new_name()), new_name()
     admin.sql(f"CREATE TABLE {name} USING json LOCATION '{place}' AS SELECT 0L AS n")
-    sql, stop = f"SELECT max(n) FROM {name}", Path(folder(new_name()))
+    sql, stop = f"SELECT max(n) FROM {name}", Path(directory(new_name()))
     program = f"import os, time\nwith open('{place}/_new', 'w') as f: f.write('{{\"n\": 1}}')\nos.rename('{place}/_new', '{place}/new.json')\n"
     program += f"while not os.path.exists('{stop}'): time.sleep(0.1)"
     request("PUT", f"{admin.url}/api/v1/files/{name}.py", program.encode(), admin.headers | {"Content-Type": "application/octet-stream"})
@@ -157,12 +157,12 @@ def attack_4_a_batch_writes_without_spark():
 
 @attack()
 def a_stream_suspends_only_the_shortcuts_of_its_table():
-    spark, place = pyspark(), folder(new_name())
+    spark, place = pyspark(), directory(new_name())
     source, other = Counter("parquet", place), Counter()
     for format in [it for it in FORMATS if it != "partitioned"]:
         sink = Counter(format)
         stream = spark.readStream.schema("n long, p long").parquet(place).writeStream.format(format).trigger(processingTime="1 second")
-        query = stream.option("checkpointLocation", folder(new_name())).toTable(sink.name)
+        query = stream.option("checkpointLocation", directory(new_name())).toTable(sink.name)
         try:
             for _ in range(2):
                 source.insert()
@@ -229,7 +229,7 @@ def attack_11_a_table_gets_another_owner():
 
 @attack(applies=not IS_LAKE)
 def attack_12_an_outside_writer_is_missed_only_as_long_as_the_pool_allows():
-    place = folder(new_name())
+    place = directory(new_name())
     counter = Counter("parquet", place)
     libra("settings set results.sole-writer false")
     try:
@@ -260,10 +260,10 @@ def attack_14_the_analysis_reads_the_clock():
 @attack(applies=IS_LAKE)
 def attack_15_time_travel_reads_another_table():
     counter, moments = Counter("iceberg"), new_name()
-    admin.sql(f"CREATE TABLE {moments} USING parquet LOCATION '{folder(moments)}' AS SELECT now() AS at")
+    admin.sql(f"CREATE TABLE {moments} USING parquet LOCATION '{directory(moments)}' AS SELECT now() AS at")
     counter.insert()
     # Spark 4.1 cannot plan this subquery if it names the table.
-    sql = f"{counter.query} TIMESTAMP AS OF (SELECT max(at) FROM parquet.`{folder(moments)}`)"
+    sql = f"{counter.query} TIMESTAMP AS OF (SELECT max(at) FROM parquet.`{directory(moments)}`)"
     admin.gets(sql, 0)
     admin.sql(f"INSERT INTO {moments} SELECT now()")
     admin.gets(sql, 1)

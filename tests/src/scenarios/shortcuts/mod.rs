@@ -37,7 +37,7 @@ const EDITS: [(Edit, u32); 4] = [
     (
         [
             "tables/WriteScope.java",
-            "return folderOf((LogicalPlan) write.table());",
+            "return directoryOf((LogicalPlan) write.table());",
             "return new Path(\"file:/unread\");",
         ],
         2,
@@ -45,7 +45,7 @@ const EDITS: [(Edit, u32); 4] = [
     (
         [
             "reuse/ShortcutCheck.java",
-            "\"a partition lies outside of its table's folder\"",
+            "\"a partition lies outside of its table's directory\"",
             "\"\"",
         ],
         3,
@@ -114,10 +114,10 @@ impl Scenario for Shortcuts {
 
 impl Shortcuts {
     async fn miss_each_rule(&self, seed: u64, report: &mut Report) -> Result<()> {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let (site, attacks) = if self.lake {
-            let jar = folder.path().join("libra-spark.jar");
-            build_with_edits(folder.path(), &jar, &EDITS.map(|it| it.0))?;
+            let jar = directory.path().join("libra-spark.jar");
+            build_with_edits(directory.path(), &jar, &EDITS.map(|it| it.0))?;
             (
                 Site::start(true, Some(&jar), "").await?,
                 EDITS.map(|it| it.1).to_vec(),
@@ -229,7 +229,7 @@ impl Site {
     }
 
     async fn attack(&self, mut order: Value) -> Result<Outcome> {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let nodes = self.cluster.ids().into_iter().map(|id| {
             let node = self.cluster.node(id)?;
             Ok(json!({
@@ -242,11 +242,11 @@ impl Site {
         order["libra"] = json!(libra_binary()?);
         order["sparkPid"] = json!(self.spark.pid());
         order["isLake"] = json!(matches!(self.catalog, Catalog::Lake(_)));
-        order["folder"] = json!(folder.path());
+        order["directory"] = json!(directory.path());
         let mut command = pyspark()?;
         command.arg(SCRIPT).arg(order.to_string());
         let mut script =
-            GroupProcess::start("shortcuts", command, &folder.path().join("shortcuts.log"))?;
+            GroupProcess::start("shortcuts", command, &directory.path().join("shortcuts.log"))?;
         ensure!(
             script.ended(TIME_LIMIT).await?.success(),
             "{}",

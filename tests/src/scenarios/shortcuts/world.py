@@ -40,8 +40,8 @@ def new_name():
     return f"t{uuid.uuid4().hex[:10]}"
 
 
-def folder(name):
-    return f"s3a://lake/outside/{name}" if IS_LAKE else f"{ORDER['folder']}/{name}"
+def directory(name):
+    return f"s3a://lake/outside/{name}" if IS_LAKE else f"{ORDER['directory']}/{name}"
 
 
 def libra(line, node=0, check=True):

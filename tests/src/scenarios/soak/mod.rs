@@ -58,7 +58,7 @@ struct Site {
     spark: Standalone,
     lake: Lake,
     certificates: Certificates,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 /// A run: its processes, its users, and what they have consumed so far.
@@ -75,7 +75,7 @@ impl Scenario for Soak {
         let kept = options
             .report
             .as_deref()
-            .unwrap_or(site.folder.path())
+            .unwrap_or(site.directory.path())
             .to_owned();
         fs::create_dir_all(&kept)?;
         let mut run = Run {
@@ -97,7 +97,7 @@ impl Scenario for Soak {
         }
         run.resources.judge(report);
         run.site.ask_doctor(report).await?;
-        fs::write(run.site.folder.path().join("stop"), "")?;
+        fs::write(run.site.directory.path().join("stop"), "")?;
         run.users.ended(STEP_WITHIN).await?;
         add_outcome(&run.users.printed()?, report).with_context(|| run.users.tail(40))?;
         for count in [
@@ -183,7 +183,7 @@ impl Site {
             Lake::start(),
             Certificates::new(&[])
         )?;
-        let (spark, folder) = (spark.on_lake(&lake), tempfile::tempdir()?);
+        let (spark, directory) = (spark.on_lake(&lake), tempfile::tempdir()?);
         let mut builder = spark
             .configure_cluster(Cluster::on(NOWHERE))
             .with_logins()
@@ -194,7 +194,7 @@ impl Site {
         }
         let mut groups = json!({});
         for (group, max) in [(STEADY_GROUP, 1), (DISTURBED_GROUP, 2)] {
-            let scratch = scratch_of(folder.path(), group);
+            let scratch = scratch_of(directory.path(), group);
             fs::create_dir(&scratch)?;
             let config = json!({
                 "spark.cores.max": "3", "spark.executor.cores": "3", "spark.executor.instances": "1",
@@ -222,7 +222,7 @@ impl Site {
             spark,
             lake,
             certificates,
-            folder,
+            directory,
         };
         site.announce(0, "calm")?;
         Ok(site)
@@ -242,7 +242,7 @@ impl Site {
             tokens[user] = token.await?.into();
         }
         fs::write(
-            self.folder.path().join("token"),
+            self.directory.path().join("token"),
             tokens["admins"].as_str().context("no token")?,
         )?;
         for id in self.cluster.ids() {
@@ -255,7 +255,7 @@ impl Site {
             }));
         }
         let setup = json!({
-            "seed": options.seed, "folder": self.folder.path(), "nodes": nodes, "tokens": tokens, "group": DISTURBED_GROUP,
+            "seed": options.seed, "directory": self.directory.path(), "nodes": nodes, "tokens": tokens, "group": DISTURBED_GROUP,
         });
         let mut command = pyspark()?;
         command.arg(SCRIPT).arg(setup.to_string());
@@ -269,16 +269,16 @@ impl Site {
 
     /// Tells the users which phase has begun. In a phase with an even number, nothing may fail.
     fn announce(&self, phase: u32, name: &str) -> Result<()> {
-        let unfinished = self.folder.path().join("phase.new");
+        let unfinished = self.directory.path().join("phase.new");
         fs::write(&unfinished, format!("{phase} {name}"))?;
-        Ok(fs::rename(unfinished, self.folder.path().join("phase"))?)
+        Ok(fs::rename(unfinished, self.directory.path().join("phase"))?)
     }
 
     /// Runs `libra admin` as an administrator.
     async fn admin(&self, command: &[&str]) -> Result<CommandOutput> {
         let endpoint = format!("127.0.0.1:{}", self.cluster.node(STEADY_NODE)?.grpc());
         let [token, ca] = [
-            self.folder.path().join("token"),
+            self.directory.path().join("token"),
             self.certificates.file("node-ca"),
         ]
         .map(|it| it.display().to_string());
@@ -311,7 +311,7 @@ impl Site {
 
     /// The processes of a server group whose command line has this class.
     fn processes_of(&self, group: &str, class: &str) -> Result<Vec<u32>> {
-        let scratch = scratch_of(self.folder.path(), group).display().to_string();
+        let scratch = scratch_of(self.directory.path(), group).display().to_string();
         let processes = self.spark.processes(&scratch)?.into_iter();
         Ok(processes
             .filter(|(_, command)| command.contains(class))
@@ -320,7 +320,7 @@ impl Site {
     }
 }
 
-/// The folder for the temporary files of a server group. Its name marks the command lines of the group's processes.
-fn scratch_of(folder: &Path, group: &str) -> PathBuf {
-    folder.join(format!("scratch-{group}"))
+/// The directory for the temporary files of a server group. Its name marks the command lines of the group's processes.
+fn scratch_of(directory: &Path, group: &str) -> PathBuf {
+    directory.join(format!("scratch-{group}"))
 }

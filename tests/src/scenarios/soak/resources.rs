@@ -57,8 +57,8 @@ impl Resources {
         let began = self.period.as_ref().map_or(now, |it| it.start);
         self.period = Some(began..now);
         let mut add =
-            |name: String, is_steady: bool, processes: Vec<u32>, folder: Option<PathBuf>| {
-                let mut figures = [0.0, 0.0, 0.0, folder.map_or(0.0, |it| megabytes_below(&it))];
+            |name: String, is_steady: bool, processes: Vec<u32>, directory: Option<PathBuf>| {
+                let mut figures = [0.0, 0.0, 0.0, directory.map_or(0.0, |it| megabytes_below(&it))];
                 for pid in &processes {
                     for (sum, more) in figures.iter_mut().zip(figures_of(*pid)) {
                         *sum += more;
@@ -88,7 +88,7 @@ impl Resources {
             ("executor", STEADY_GROUP, EXECUTOR_CLASS),
             ("drivers", DISTURBED_GROUP, DRIVER_CLASS),
         ] {
-            let scratch = (class == DRIVER_CLASS).then(|| scratch_of(site.folder.path(), group));
+            let scratch = (class == DRIVER_CLASS).then(|| scratch_of(site.directory.path(), group));
             let processes = site.processes_of(group, class)?;
             add(
                 format!("Spark {name} of {group}"),
@@ -136,7 +136,7 @@ impl Resources {
     }
 
     /// Writes `soak.csv` with all samples, and the chart `soak.svg`.
-    pub(super) fn save(&self, folder: &Path) -> Result<()> {
+    pub(super) fn save(&self, directory: &Path) -> Result<()> {
         let mut table = format!("process;minute;{}\n", FIGURES.join(";"));
         for (name, series) in &self.series {
             for (minute, figures) in &series.samples {
@@ -144,8 +144,8 @@ impl Resources {
                 writeln!(table, "{name};{minute:.2};{}", figures.join(";"))?;
             }
         }
-        fs::write(folder.join("soak.csv"), table)?;
-        Ok(fs::write(folder.join("soak.svg"), self.chart()?)?)
+        fs::write(directory.join("soak.csv"), table)?;
+        Ok(fs::write(directory.join("soak.svg"), self.chart()?)?)
     }
 
     /// A row for each figure, with the coordinators on the left and Spark on the right. Each point is the mean of a minute.
@@ -220,7 +220,7 @@ impl Series {
     }
 }
 
-/// The [`FIGURES`] of a process. Its disk is that of an executor's own folders. All are 0 if the process has ended.
+/// The [`FIGURES`] of a process. Its disk is that of an executor's own directories. All are 0 if the process has ended.
 fn figures_of(pid: u32) -> [f64; 4] {
     let read = |file| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
     let (status, environment) = (read("status"), read("environ"));
@@ -243,9 +243,9 @@ fn figures_of(pid: u32) -> [f64; 4] {
     ]
 }
 
-/// The size of a folder without its [`LOGS`]. Files can vanish meanwhile.
-fn megabytes_below(folder: &Path) -> f64 {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+/// The size of a directory without its [`LOGS`]. Files can vanish meanwhile.
+fn megabytes_below(directory: &Path) -> f64 {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let kept = entries.filter(|entry| {
         !LOGS
             .iter()

@@ -20,7 +20,7 @@ from pathlib import Path
 from libra_kit import DENIED, HttpError, Rest, ports, request
 
 SETUP = json.loads(sys.argv[1])
-FOLDER, TOKENS = Path(SETUP["folder"]), SETUP["tokens"]
+DIRECTORY, TOKENS = Path(SETUP["directory"]), SETUP["tokens"]
 # No fault hits the server of the first pool.
 STEADY, DISTURBED, DASHBOARD = "default", "reports", "dashboards"
 PORTS = {ports.Rest: "rest", ports.PySpark: "connect", ports.Adbc: "flight", ports.PyHive: "thrift", ports.Livy: "livy"}
@@ -65,7 +65,7 @@ def expect(holds, problem):
 
 
 def phase():
-    return (FOLDER / "phase").read_text()
+    return (DIRECTORY / "phase").read_text()
 
 
 def outcomes(writes, *wanted):
@@ -290,7 +290,7 @@ def main():
     for thread in threads:
         thread.start()
     seen, said_at, last_phase = {it: 0 for it in watched}, time.monotonic(), None
-    while not (FOLDER / "stop").exists():
+    while not (DIRECTORY / "stop").exists():
         waiting = [it.name for it in watched if it.successes == seen[it]]
         if last_phase != (last_phase := phase()):
             say(f"phase {last_phase}")

@@ -48,11 +48,11 @@ impl Scenario for Thrift {
         cluster.any()?.run("default", &create, STEP_WITHIN).await?;
         let ports = (1..=3).map(|id| Ok(cluster.node(id)?.thrift()));
         let (balancer, address) = Balancer::start(ports.collect::<Result<_>>()?).await?;
-        let (folder, mut clients) = (tempfile::tempdir()?, Vec::new());
+        let (directory, mut clients) = (tempfile::tempdir()?, Vec::new());
         for (user, driver, transport) in CLIENTS {
             let mut java = driver.java("src/scenarios/thrift/Load.java")?;
             java.args([&format!("jdbc:hive2://{address}/{transport}"), user]);
-            clients.push(GroupProcess::start(user, java, &folder.path().join(user))?);
+            clients.push(GroupProcess::start(user, java, &directory.path().join(user))?);
         }
         let fault = async |turn: usize, dice: &mut Dice| {
             let (call, loses_answer) = (CALLS[turn / 2 % CALLS.len()], turn.is_multiple_of(2));

@@ -52,9 +52,9 @@ spark.sparkContext.setJobGroup('etl: a/b', 'any text')
 spark.conf.set('mapreduce.fileoutputcommitter.algorithm.version', '2')
 spark.conf.set('spark.sql.sources.commitProtocolClass',
                'org.apache.spark.sql.execution.datasources.SQLHadoopMapReduceCommitProtocol')
-spark.range(1).write.parquet('folder')
-kept = spark.read.parquet('folder')
-spark.range(3).write.parquet('folder', mode='overwrite')
+spark.range(1).write.parquet('directory')
+kept = spark.read.parquet('directory')
+spark.range(3).write.parquet('directory', mode='overwrite')
 assert 'libra' in spark.conf.get('spark.sql.sources.commitProtocolClass')
 assert kept.count() == 3
 cached = kept.selectExpr('id', '''reflect('java.util.UUID', 'randomUUID') AS text''').cache()
@@ -65,15 +65,15 @@ const SPARKS_PROTOCOL: &str =
 const PYTHON: &str = "#!/bin/sh\nPYTHON_OF='the archive' exec python3 \"$@\"\n";
 
 /// Writes the files of [`JOB`]. The archive has a Python that tells where it comes from.
-fn write_files(folder: &Path) -> Result<()> {
-    fs::write(folder.join("my job.py"), JOB)?;
+fn write_files(directory: &Path) -> Result<()> {
+    fs::write(directory.join("my job.py"), JOB)?;
     for name in ["a.conf", "old name.txt", "März (1).csv"] {
-        fs::write(folder.join(name), name)?;
+        fs::write(directory.join(name), name)?;
     }
-    fs::write(folder.join("my_helper.py"), "")?;
-    fs::create_dir(folder.join("bin"))?;
-    fs::write(folder.join("bin/python"), PYTHON)?;
-    fs::set_permissions(folder.join("bin/python"), fs::Permissions::from_mode(0o755))?;
+    fs::write(directory.join("my_helper.py"), "")?;
+    fs::create_dir(directory.join("bin"))?;
+    fs::write(directory.join("bin/python"), PYTHON)?;
+    fs::set_permissions(directory.join("bin/python"), fs::Permissions::from_mode(0o755))?;
     for command in [
         ["tar", "czf", "my env.tar.gz", "bin"],
         ["jar", "cf", "my modules.zip", "my_helper.py"],
@@ -81,7 +81,7 @@ fn write_files(folder: &Path) -> Result<()> {
         let mut run = Command::new(command[0]);
         ensure!(
             run.args(&command[1..])
-                .current_dir(folder)
+                .current_dir(directory)
                 .status()?
                 .success()
         );
@@ -90,9 +90,9 @@ fn write_files(folder: &Path) -> Result<()> {
 }
 
 pub(crate) async fn a_batch_of_a_former_cluster_needs_no_change(cluster: &Cluster) -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    write_files(folder.path())?;
-    let (api, at) = (cluster.api(1)?, folder.path().display());
+    let directory = tempfile::tempdir()?;
+    write_files(directory.path())?;
+    let (api, at) = (cluster.api(1)?, directory.path().display());
     let url = api.base();
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let web = listener.local_addr()?;

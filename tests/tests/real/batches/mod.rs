@@ -68,24 +68,24 @@ time.sleep(600)
 
 /// A jar, which is also a ZIP archive, with one file: `NAME.txt` contains the name.
 fn jar(name: &str) -> Result<Vec<u8>> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let file = format!("{name}.txt");
-    fs::write(folder.path().join(&file), name)?;
+    fs::write(directory.path().join(&file), name)?;
     let mut command = Command::new("jar");
-    let created = command.args(["cf", "jar", &file]).current_dir(&folder);
+    let created = command.args(["cf", "jar", &file]).current_dir(&directory);
     ensure!(created.status()?.success(), "no jar");
-    Ok(fs::read(folder.path().join("jar"))?)
+    Ok(fs::read(directory.path().join("jar"))?)
 }
 
-/// Puts `org.example:package:1.0` into Ivy's local repository in this folder.
+/// Puts `org.example:package:1.0` into Ivy's local repository in this directory.
 fn publish_package(ivy: &Path) -> Result<()> {
     let module = r#"<ivy-module version="2.0"><info organisation="org.example" module="package" revision="1.0"/></ivy-module>"#;
-    let folder = ivy.join("local/org.example/package/1.0");
+    let directory = ivy.join("local/org.example/package/1.0");
     for part in ["ivys", "jars"] {
-        fs::create_dir_all(folder.join(part))?;
+        fs::create_dir_all(directory.join(part))?;
     }
-    fs::write(folder.join("ivys/ivy.xml"), module)?;
-    Ok(fs::write(folder.join("jars/package.jar"), jar("package")?)?)
+    fs::write(directory.join("ivys/ivy.xml"), module)?;
+    Ok(fs::write(directory.join("jars/package.jar"), jar("package")?)?)
 }
 
 async fn upload(api: &Api, name: &str, content: impl Into<Body>) -> Result<()> {
@@ -142,8 +142,8 @@ async fn start_reader() -> Result<SparkServer> {
 async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<()> {
     let reader = Libra::on(&reader.address()).start().await?;
 
-    let folder = tempfile::tempdir()?;
-    let table = folder.path().join("numbers").display().to_string();
+    let directory = tempfile::tempdir()?;
+    let table = directory.path().join("numbers").display().to_string();
     run(
         &reader.api,
         &format!(
@@ -155,10 +155,10 @@ async fn run_python_programs(cluster: &Cluster, reader: &SparkServer) -> Result<
     ensure!(run(&reader.api, count).await?.rows() == [[1]]);
 
     let api = cluster.api(1)?;
-    publish_package(folder.path())?;
+    publish_package(directory.path())?;
     let conf = [
         ("spark.job.table", table.as_str()),
-        ("spark.jars.ivy", &folder.path().display().to_string()),
+        ("spark.jars.ivy", &directory.path().display().to_string()),
         ("spark.jars.packages", "org.example:package:1.0"),
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()));

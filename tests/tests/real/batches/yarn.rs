@@ -49,8 +49,8 @@ async fn long_real_programs_run_once_on_yarn_and_leave_no_container() -> Result<
     let yarn = Yarn::start().await?;
     let cluster = yarn.configure_cluster(Cluster::on(NOWHERE));
     let mut cluster = cluster.start().await?;
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("go").display().to_string();
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("go").display().to_string();
     let api = cluster.api(1)?.clone();
     upload(&api, "waiter.py", WAITER).await?;
 

@@ -65,9 +65,9 @@ async fn long_real_batches_of_libra_submit_are_read_and_cancelled() -> Result<()
         .set("libra.batches.master", "local[1]")
         .start()
         .await?;
-    let (folder, url) = (tempfile::tempdir()?, node.api.base());
+    let (directory, url) = (tempfile::tempdir()?, node.api.base());
     let [failing, sleeping] =
-        ["failing.py", "sleeping.py"].map(|it| folder.path().join(it).display().to_string());
+        ["failing.py", "sleeping.py"].map(|it| directory.path().join(it).display().to_string());
     std::fs::write(&failing, FAILING)?;
     std::fs::write(&sleeping, SLEEPING)?;
     libra(&["submit", "--url", url, "--detach", &sleeping])

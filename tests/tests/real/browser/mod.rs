@@ -21,7 +21,7 @@ use crate::common::{output_of, python};
 /// Time limit for one test in the browser, even on a busy machine.
 const BROWSER_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// Runs `function` of the Python file `file` in this folder with a page of a new browser.
+/// Runs `function` of the Python file `file` in this directory with a page of a new browser.
 ///
 /// The function gets Playwright's page and `given`. `given` must have `nodes`: the addresses of the coordinators.
 pub(crate) async fn browse(file: &str, function: &str, given: Value) -> Result<()> {

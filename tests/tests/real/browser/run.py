@@ -1,4 +1,4 @@
-"""Runs a function of a file in this folder with a page of Chromium: run.py FILE FUNCTION GIVEN
+"""Runs a function of a file in this directory with a page of Chromium: run.py FILE FUNCTION GIVEN
 
 GIVEN is a JSON object:
 - `nodes`: addresses of the coordinators. The test fails if one of their pages sends a request to another server, or

@@ -1,4 +1,4 @@
-"""Visits all pages, light and dark, on a laptop and on a phone. LIBRA_TEST_SHOTS names a folder for screenshots.
+"""Visits all pages, light and dark, on a laptop and on a phone. LIBRA_TEST_SHOTS names a directory for screenshots.
 
 The README's picture, deploy/docs/console.png, is overview-laptop-light.png.
 """
@@ -54,8 +54,8 @@ class Tour:
                 page.emulate_media(color_scheme=theme, reduced_motion="reduce")
                 for rule in page.evaluate("axe.run({resultTypes: ['violations']}).then(it => it.violations)"):
                     self.faults.append(f"{name}, {screen}, {theme}: {rule['id']}: {rule['nodes'][0]['html'][:150]}")
-                if folder := os.environ.get("LIBRA_TEST_SHOTS"):
-                    page.screenshot(path=f"{folder}/{name}-{screen}-{theme}.png", full_page=True, caret="initial")
+                if directory := os.environ.get("LIBRA_TEST_SHOTS"):
+                    page.screenshot(path=f"{directory}/{name}-{screen}-{theme}.png", full_page=True, caret="initial")
 
 
 def start_work(tour):
@@ -78,8 +78,8 @@ def start_work(tour):
     tour.open("/statements?state=running")
     expect(tour.page.locator("tbody tr")).to_have_count(2)
     pages["statement-waiting"] = tour.sql("dana", "SELECT max(amount) FROM hr.salaries", wait=0)
-    with tempfile.TemporaryDirectory() as folder:
-        program = Path(folder, "forecast.py")
+    with tempfile.TemporaryDirectory() as directory:
+        program = Path(directory, "forecast.py")
         program.write_text("import time\nprint('at work', flush=True)\ntime.sleep(1000)")
         tour.libra("submit", "--url", tour.node, "--detach", program)
     tour.open("/batches")

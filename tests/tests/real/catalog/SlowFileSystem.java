@@ -9,8 +9,8 @@ import org.apache.parquet.hadoop.ParquetOutputCommitter;
 public final class SlowFileSystem extends LocalFileSystem {
   /** A committer that Libra's plug-in does not know. */
   public static final class OwnCommitter extends ParquetOutputCommitter {
-    public OwnCommitter(Path folder, TaskAttemptContext context) throws IOException {
-      super(folder, context);
+    public OwnCommitter(Path directory, TaskAttemptContext context) throws IOException {
+      super(directory, context);
     }
   }
 

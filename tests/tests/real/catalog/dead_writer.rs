@@ -20,8 +20,8 @@ async fn metrics(api: &Api) -> Result<String> {
         .text())
 }
 
-/// Creates the table `pay` in `folder`, and returns the job id of an OVERWRITE that has moved the old files aside.
-async fn begin_slow_commit(api: &Api, folder: &Path) -> Result<String> {
+/// Creates the table `pay` in `directory`, and returns the job id of an OVERWRITE that has moved the old files aside.
+async fn begin_slow_commit(api: &Api, directory: &Path) -> Result<String> {
     for sql in [
         "CREATE TABLE pay USING parquet AS SELECT id FROM range(0, 10, 1, 1)",
         "CREATE TABLE pay_too USING parquet AS SELECT 1L AS id",
@@ -38,7 +38,7 @@ async fn begin_slow_commit(api: &Api, folder: &Path) -> Result<String> {
     )
     .await?;
     until("the first new file", TIME_LIMIT, || async {
-        let mut files = std::fs::read_dir(folder)?.flatten();
+        let mut files = std::fs::read_dir(directory)?.flatten();
         Ok(files.any(|it| it.file_name().to_string_lossy().starts_with("slow")))
     })
     .await?;
@@ -46,8 +46,8 @@ async fn begin_slow_commit(api: &Api, folder: &Path) -> Result<String> {
 }
 
 fn has_replaced_files(table: &Path) -> Result<bool> {
-    let mut folders = std::fs::read_dir(table.join("_temporary"))?.flatten();
-    let replaced = folders.find(|it| it.file_name().to_string_lossy().starts_with("replaced-"));
+    let mut directories = std::fs::read_dir(table.join("_temporary"))?.flatten();
+    let replaced = directories.find(|it| it.file_name().to_string_lossy().starts_with("replaced-"));
     let mut files = std::fs::read_dir(replaced.context("no replaced files")?.path())?.flatten();
     Ok(files.any(|it| std::fs::read(it.path()).is_ok_and(|bytes| bytes.starts_with(b"PAR1"))))
 }
@@ -57,15 +57,15 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
     let (classes, mut metastore) = (compile_file_system()?, Metastore::start().await?);
     let start = || on_file_system(metastore.spark(SparkServer::builder()), &classes).start();
     let (mut dying, other) = tokio::try_join!(start(), start())?;
-    let (dead, folder) = (
+    let (dead, directory) = (
         dying.address(),
         Path::new(&metastore.warehouse()).join("pay"),
     );
     let node = Libra::on(&dead).start().await?;
     let api = &node.api;
-    let write = begin_slow_commit(api, &folder).await?;
+    let write = begin_slow_commit(api, &directory).await?;
     dying.kill()?;
-    ensure!(has_replaced_files(&folder)?, "the old files are lost");
+    ensure!(has_replaced_files(&directory)?, "the old files are lost");
     admin(&node, &format!("servers add {}", other.address())).await?;
     let error = api
         .ended(&write, TIME_LIMIT)
@@ -77,7 +77,7 @@ async fn long_real_a_half_written_table_is_refused_until_its_lock_is_released() 
         &["spark_catalog.default.pay", "partly written", &dead],
     )?;
 
-    queries_of_the_table_fail(api, &folder, &[HALF_WRITTEN, &dead, &write]).await?;
+    queries_of_the_table_fail(api, &directory, &[HALF_WRITTEN, &dead, &write]).await?;
     let repair = begin(api, "INSERT OVERWRITE pay VALUES (7)").await?;
     until(
         "the lock to be stuck, with a waiter",
@@ -146,8 +146,8 @@ async fn long_real_a_launched_server_that_dies_in_a_commit_needs_no_operator() -
     let process = run(api, "SELECT reflect('java.lang.ProcessHandle', 'current')")
         .await?
         .rows();
-    let folder = Path::new(&metastore.warehouse()).join("pay");
-    let committing = begin_slow_commit(api, &folder).await?;
+    let directory = Path::new(&metastore.warehouse()).join("pay");
+    let committing = begin_slow_commit(api, &directory).await?;
     let repair = begin(api, "INSERT OVERWRITE pay VALUES (7)").await?;
     until(
         "the second write to wait for the table",
@@ -185,15 +185,15 @@ async fn long_real_a_launched_server_that_dies_in_a_commit_needs_no_operator() -
     Ok(())
 }
 
-async fn queries_of_the_table_fail(api: &Api, folder: &Path, words: &[&str]) -> Result<()> {
-    let folder = folder.display();
+async fn queries_of_the_table_fail(api: &Api, directory: &Path, words: &[&str]) -> Result<()> {
+    let directory = directory.display();
     for sql in [
         "SELECT count(*) FROM pay",
         "SELECT * FROM pay_view",
         "SELECT * FROM pay_too WHERE id IN (SELECT id FROM pay)",
-        &format!("SELECT * FROM parquet.`{folder}`"),
-        &format!("SELECT * FROM parquet.`{folder}/*.parquet`"),
-        &format!("SELECT count(*) FROM csv.`{folder}`"),
+        &format!("SELECT * FROM parquet.`{directory}`"),
+        &format!("SELECT * FROM parquet.`{directory}/*.parquet`"),
+        &format!("SELECT count(*) FROM csv.`{directory}`"),
         "INSERT INTO pay_too SELECT * FROM pay",
         "CREATE TABLE copied USING parquet AS SELECT * FROM pay",
         "CACHE TABLE pay",

@@ -52,7 +52,7 @@ async fn long_real_servers_share_tables_lose_no_rows_and_outlive_their_metastore
 
 /// Shows that the cases of one writer expect what plain Spark does.
 #[tokio::test]
-async fn long_real_plain_spark_writes_the_same_rows_and_folders() -> Result<()> {
+async fn long_real_plain_spark_writes_the_same_rows_and_directories() -> Result<()> {
     let (classes, metastore) = (compile_file_system()?, Metastore::start().await?);
     let spark = server(&metastore, &classes)
         .without_plugin()
@@ -70,12 +70,12 @@ fn server(metastore: &Metastore, classes: &TempDir) -> SparkBuilder {
 fn compile_file_system() -> Result<TempDir> {
     let classes = tempfile::tempdir()?;
     let home = std::env::var("SPARK_HOME").context("SPARK_HOME is not set")?;
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/catalog");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/catalog");
     let compiled = Command::new("javac")
         .args(["--release", "17", "-proc:none", "-cp"])
         .arg(format!("{home}/jars/*"))
         .arg("-d")
-        .args([classes.path(), &folder.join("SlowFileSystem.java")])
+        .args([classes.path(), &directory.join("SlowFileSystem.java")])
         .status()?;
     ensure!(compiled.success(), "javac ended with {compiled}");
     Ok(classes)

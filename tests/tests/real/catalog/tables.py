@@ -73,27 +73,27 @@ def open_session(user, fits, parameters=""):
 
 
 class Users:
-    """New sessions of both users, a name for a table, and an empty folder."""
+    """New sessions of both users, a name for a table, and an empty directory."""
 
     def __init__(self, has_ben):
         self.ana = spark_session(f"sc://{CONNECT}/;user_id=ana")
         self.ben = open_session("ben", lambda it: server_of(it) != server_of(self.ana), POOL_OF_BEN) if has_ben else None
         self.table = f"t_{uuid.uuid4().hex[:12]}"
-        self.folder = Path(tempfile.mkdtemp())
+        self.directory = Path(tempfile.mkdtemp())
 
     def close(self):
         self.ana.stop()
         if self.ben:
             self.ben.stop()
-        shutil.rmtree(self.folder)
+        shutil.rmtree(self.directory)
 
 
 def ids(spark, table):
     return sorted(row.id for row in spark.sql(f"SELECT id FROM {table}").collect())
 
 
-def by_path(folder):
-    return f"parquet.`{folder}`"
+def by_path(directory):
+    return f"parquet.`{directory}`"
 
 
 def location(spark, table):
@@ -101,15 +101,15 @@ def location(spark, table):
     return Path(urlparse(next(row.data_type for row in rows if row.col_name == "Location")).path)
 
 
-def names(folder):
-    return sorted(path.name for path in folder.iterdir() if not path.name.endswith(".crc"))
+def names(directory):
+    return sorted(path.name for path in directory.iterdir() if not path.name.endswith(".crc"))
 
 
-def add_file(folder, *values, name=None):
+def add_file(directory, *values, name=None):
     """Writes rows as another program would."""
-    folder.mkdir(parents=True, exist_ok=True)
+    directory.mkdir(parents=True, exist_ok=True)
     rows = pyarrow.table({"id": pyarrow.array(values, pyarrow.int64())})
-    pyarrow.parquet.write_table(rows, folder / (name or f"copied-{uuid.uuid4().hex}.parquet"))
+    pyarrow.parquet.write_table(rows, directory / (name or f"copied-{uuid.uuid4().hex}.parquet"))
 
 
 def error_of(action):
@@ -139,33 +139,33 @@ def blocked(spark, value):
 def an_overwrite_keeps_its_rows_with_version_2_of_the_committer(it):
     ana, table, key = it.ana, it.table, "mapreduce.fileoutputcommitter.algorithm.version"
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT id FROM range(10)")
-    add_file(it.folder / "csv", 9)
-    ana.range(2).write.option(key, "2").csv(str(it.folder / "csv"), mode="overwrite")
-    equal(ana.read.csv(str(it.folder / "csv")).count(), 2, "a folder, with the option of a write")
+    add_file(it.directory / "csv", 9)
+    ana.range(2).write.option(key, "2").csv(str(it.directory / "csv"), mode="overwrite")
+    equal(ana.read.csv(str(it.directory / "csv")).count(), 2, "a directory, with the option of a write")
     ana.sql(f"SET {key}=2")
     ana.sql(f"INSERT OVERWRITE {table} SELECT id FROM range(3)")
     equal(ids(ana, table), [0, 1, 2], "a table")
-    ana.sql(f"INSERT OVERWRITE DIRECTORY '{it.folder}/csv' USING parquet SELECT 5L AS id")
-    equal(ids(ana, by_path(it.folder / "csv")), [5], "INSERT OVERWRITE DIRECTORY")
+    ana.sql(f"INSERT OVERWRITE DIRECTORY '{it.directory}/csv' USING parquet SELECT 5L AS id")
+    equal(ids(ana, by_path(it.directory / "csv")), [5], "INSERT OVERWRITE DIRECTORY")
     ana.sql(f"CREATE TABLE {table}_days USING orc PARTITIONED BY (day) AS SELECT id, id AS day FROM range(3)")
     ana.sql(f"INSERT OVERWRITE {table}_days PARTITION (day = 1) VALUES (11)")
     ana.sql("SET spark.sql.sources.partitionOverwriteMode=dynamic")
     ana.sql(f"INSERT OVERWRITE {table}_days VALUES (12, 2)")
     equal(ids(ana, f"{table}_days"), [0, 11, 12], "partitions")
-    equal(names(location(ana, f"{table}_days")), ["_SUCCESS", "day=0", "day=1", "day=2"], "the table's folder")
+    equal(names(location(ana, f"{table}_days")), ["_SUCCESS", "day=0", "day=1", "day=2"], "the table's directory")
 
 
 @case("own_committer")
 def an_overwrite_with_another_committer_takes_nothing_of_a_dead_job(it):
-    add_file(it.folder, 8)
-    add_file(it.folder / "_temporary/0/task_202601010000_0001_m_000009", 9)
+    add_file(it.directory, 8)
+    add_file(it.directory / "_temporary/0/task_202601010000_0001_m_000009", 9)
     it.ana.sql("SET spark.sql.parquet.output.committer.class=SlowFileSystem$OwnCommitter")
-    it.ana.range(2).write.parquet(str(it.folder), mode="overwrite")
-    equal(ids(it.ana, by_path(it.folder)), [0, 1], "the folder")
+    it.ana.range(2).write.parquet(str(it.directory), mode="overwrite")
+    equal(ids(it.ana, by_path(it.directory)), [0, 1], "the directory")
 
 
 @case("as_in_plain_spark", "short")
-def an_overwrite_without_rows_removes_the_folder_of_its_partition(it):
+def an_overwrite_without_rows_removes_the_directory_of_its_partition(it):
     ana, table = it.ana, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet PARTITIONED BY (day) AS SELECT id, id AS day FROM range(2)")
     ana.sql(f"INSERT OVERWRITE {table} PARTITION (day = 1) SELECT id FROM range(0)")
@@ -174,43 +174,43 @@ def an_overwrite_without_rows_removes_the_folder_of_its_partition(it):
 
 
 @case("as_in_plain_spark")
-def an_overwrite_replaces_partitions_that_are_named_like_temporary_folders(it):
+def an_overwrite_replaces_partitions_that_are_named_like_temporary_directories(it):
     for value in (1, 2):
         rows = it.ana.sql(f"SELECT {value}L AS id, {value} AS _temporary_key")
-        rows.write.partitionBy("_temporary_key").parquet(str(it.folder), mode="overwrite")
-    equal(ids(it.ana, by_path(it.folder)), [2], "the folder")
+        rows.write.partitionBy("_temporary_key").parquet(str(it.directory), mode="overwrite")
+    equal(ids(it.ana, by_path(it.directory)), [2], "the directory")
 
 
 @case("as_in_plain_spark")
-def an_overwrite_of_a_link_leaves_the_folder_that_it_points_to(it):
-    add_file(it.folder / "monday", 1)
-    (it.folder / "latest").symlink_to(it.folder / "monday")
-    it.ana.range(5, 6).write.parquet(str(it.folder / "latest"), mode="overwrite")
-    equal([ids(it.ana, by_path(it.folder / name)) for name in ("monday", "latest")], [[1], [5]], "both folders")
+def an_overwrite_of_a_link_leaves_the_directory_that_it_points_to(it):
+    add_file(it.directory / "monday", 1)
+    (it.directory / "latest").symlink_to(it.directory / "monday")
+    it.ana.range(5, 6).write.parquet(str(it.directory / "latest"), mode="overwrite")
+    equal([ids(it.ana, by_path(it.directory / name)) for name in ("monday", "latest")], [[1], [5]], "both directories")
 
 
 @case("as_in_plain_spark")
-def a_table_leaves_nothing_among_other_peoples_folders(it):
-    ana, table, lake = it.ana, it.table, it.folder
+def a_table_leaves_nothing_among_other_peoples_directories(it):
+    ana, table, lake = it.ana, it.table, it.directory
     add_file(lake / "day=1", 1)
     add_file(lake / "day=2", 2)
     ana.sql(f"CREATE TABLE {table} USING parquet LOCATION '{lake}/day=1'")
     equal(ids(ana, table), [1], "the table")
     ana.sql(f"INSERT INTO {table} VALUES (3)")
-    equal(names(lake), ["day=1", "day=2"], "the folder around the table")
+    equal(names(lake), ["day=1", "day=2"], "the directory around the table")
     equal(ana.read.parquet(f"{lake}/*").count(), 3, "a glob")
 
 
 @case("as_in_plain_spark")
 def a_glob_reads_the_tables_of_a_schema_and_a_dropped_table_leaves_nothing(it):
     ana, schema = it.ana, it.table
-    ana.sql(f"CREATE SCHEMA {schema} LOCATION '{it.folder}/schema'")
+    ana.sql(f"CREATE SCHEMA {schema} LOCATION '{it.directory}/schema'")
     ana.sql(f"CREATE TABLE {schema}.one USING parquet AS SELECT 1L AS id")
     equal(ids(ana, f"{schema}.one"), [1], "the table")
-    equal(ana.read.parquet(f"{it.folder}/schema/*").count(), 1, "a glob")
+    equal(ana.read.parquet(f"{it.directory}/schema/*").count(), 1, "a glob")
     ana.sql(f"ALTER TABLE {schema}.one RENAME TO {schema}.two")
     ana.sql(f"DROP TABLE {schema}.two")
-    equal(names(it.folder / "schema"), [], "the schema's folder")
+    equal(names(it.directory / "schema"), [], "the schema's directory")
 
 
 @case("as_in_plain_spark", "short")
@@ -227,22 +227,22 @@ def a_failed_save_as_table_with_overwrite_leaves_no_table(it):
 
 @case("as_in_plain_spark", "short")
 def a_new_table_never_deletes_files_of_others(it):
-    add_file(it.folder, 1)
-    (it.folder / "_temporary/17").mkdir(parents=True)
-    create = f"CREATE TABLE {it.table} USING parquet LOCATION '{it.folder}' AS SELECT 2L AS id"
+    add_file(it.directory, 1)
+    (it.directory / "_temporary/17").mkdir(parents=True)
+    create = f"CREATE TABLE {it.table} USING parquet LOCATION '{it.directory}' AS SELECT 2L AS id"
     fails(lambda: it.ana.sql(create), "non-empty directory")
-    fails(lambda: it.ana.range(2, 3).write.parquet(str(it.folder)), "PATH_ALREADY_EXISTS")
-    equal(ids(it.ana, by_path(it.folder)), [1], "the folder")
+    fails(lambda: it.ana.range(2, 3).write.parquet(str(it.directory)), "PATH_ALREADY_EXISTS")
+    equal(ids(it.ana, by_path(it.directory)), [1], "the directory")
 
 
 @case("as_in_plain_spark")
-def a_frame_whose_folder_is_gone_has_its_cached_rows_or_fails(it):
-    add_file(it.folder / "landing", 1, 2)
-    frame = it.ana.read.parquet(str(it.folder / "landing"))
+def a_frame_whose_directory_is_gone_has_its_cached_rows_or_fails(it):
+    add_file(it.directory / "landing", 1, 2)
+    frame = it.ana.read.parquet(str(it.directory / "landing"))
     frame.createOrReplaceTempView("landed")
     cached = frame.where("id > 1").cache()
     equal(cached.count(), 1, "at first")
-    (it.folder / "landing").rename(it.folder / "archive")
+    (it.directory / "landing").rename(it.directory / "archive")
     equal(cached.count(), 1, "the cached rows")
     fails(lambda: ids(it.ana, "landed"), "FILE_NOT_EXIST")
     cached.unpersist()
@@ -349,11 +349,11 @@ def a_table_shows_what_a_stream_of_another_server_writes(it):
     source = it.ana.readStream.format("rate-micro-batch").options(rowsPerBatch=1, numPartitions=1).load()
     for rows in ([0], [0, 1]):
         read_often(it.ben, it.table)
-        writer = source.selectExpr("value AS id").writeStream.option("checkpointLocation", str(it.folder))
+        writer = source.selectExpr("value AS id").writeStream.option("checkpointLocation", str(it.directory))
         writer.trigger(availableNow=True).toTable(it.table).awaitTermination()
         if rows == [0]:
             it.ben.read.parquet(str(location(it.ben, it.table))).createTempView("of_path")
-        equal([ids(it.ben, name) for name in (it.table, "of_path")], [rows] * 2, "the table, and a view of its folder")
+        equal([ids(it.ben, name) for name in (it.table, "of_path")], [rows] * 2, "the table, and a view of its directory")
 
 
 @case("with_the_plug_in", "short")
@@ -394,16 +394,16 @@ def a_cached_table_shows_what_another_server_writes(it):
 @case("with_the_plug_in")
 def cached_rows_stay_until_another_program_changes_the_files(it):
     ben, table = it.ben, it.table
-    add_file(it.folder, 1, 2)
-    ben.sql(f"CREATE TABLE {table} USING parquet LOCATION '{it.folder}'")
+    add_file(it.directory, 1, 2)
+    ben.sql(f"CREATE TABLE {table} USING parquet LOCATION '{it.directory}'")
     ben.sql(f"CACHE TABLE {table}")
     # The same random text shows that the rows were not computed again.
-    frame = ben.read.parquet(str(it.folder)).selectExpr("id", "reflect('java.util.UUID', 'randomUUID') AS text").cache()
+    frame = ben.read.parquet(str(it.directory)).selectExpr("id", "reflect('java.util.UUID', 'randomUUID') AS text").cache()
     equal(sorted(frame.collect()), sorted(frame.collect()), "a cached frame, read twice")
-    add_file(it.folder, 3, 4, name="new.parquet")
+    add_file(it.directory, 3, 4, name="new.parquet")
     neighbour = open_session("eve", lambda it: server_of(it) == server_of(ben))
     equal((len(ids(neighbour, table)), frame.count()), (4, 4), "after a file was added")
-    (it.folder / "new.parquet").unlink()
+    (it.directory / "new.parquet").unlink()
     equal((ids(neighbour, table), frame.count()), ([1, 2], 2), "after a file was deleted")
     neighbour.stop()
     ben.catalog.clearCache()
@@ -422,26 +422,26 @@ def a_cached_text_table_of_hive_shows_new_rows(it):
 def refresh_table_shows_a_copied_file_to_everybody(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
-    folder = location(ana, table)
+    directory = location(ana, table)
     equal(read_often(ben, table), [1], "at first")
-    add_file(folder, 2)
+    add_file(directory, 2)
     if ben.conf.get("spark.libra.allWritersUsePlugin") == "true":
         equal(ids(ben, table), [1], "the list that Ben keeps")
     ana.sql(f"REFRESH TABLE {table}")
     equal(read_often(ben, table), [1, 2], "after REFRESH TABLE")
-    add_file(folder, 3)
+    add_file(directory, 3)
     ana.catalog.refreshTable(table)
     equal(read_often(ben, table), [1, 2, 3], "after catalog.refreshTable")
-    add_file(folder, 4)
-    ana.sql(f"REFRESH '{folder}'")
-    equal(ids(ben, table), [1, 2, 3, 4], "after REFRESH of the folder")
+    add_file(directory, 4)
+    ana.sql(f"REFRESH '{directory}'")
+    equal(ids(ben, table), [1, 2, 3, 4], "after REFRESH of the directory")
 
 
 @case("with_the_plug_in")
 def a_script_reads_what_it_has_written(it):
-    add_file(it.folder, 1)
-    it.ana.read.parquet(str(it.folder)).createOrReplaceTempView("of_path")
-    write = f"INSERT OVERWRITE DIRECTORY '{it.folder}' USING parquet SELECT 2L AS id"
+    add_file(it.directory, 1)
+    it.ana.read.parquet(str(it.directory)).createOrReplaceTempView("of_path")
+    write = f"INSERT OVERWRITE DIRECTORY '{it.directory}' USING parquet SELECT 2L AS id"
     equal(it.ana.sql(f"BEGIN SELECT id FROM of_path; {write}; SELECT id FROM of_path; END").first().id, 2, "the row")
 
 
@@ -456,7 +456,7 @@ def writes_to_a_partition_outside_of_its_table_are_seen(it):
     ana.range(2, 3).write.parquet(str(elsewhere), mode="append")
     equal((ids(ben, table), read_often(ben, f"{table}_other")), ([1, 2], [1, 2]), "after a write by path")
     ana.sql(f"INSERT INTO {table} VALUES (3, 1)")
-    equal(ids(ben, f"{table}_other"), [1, 2, 3], "the table that has the partition's folder")
+    equal(ids(ben, f"{table}_other"), [1, 2, 3], "the table that has the partition's directory")
 
 
 @case("with_the_plug_in")
@@ -496,10 +496,10 @@ def new_columns_and_files_are_seen_through_identifier_and_the_second_reader(it):
     read_often(ben, table)
     ana.sql(f"ALTER TABLE {table} ADD COLUMNS (name STRING)")
     equal(ben.sql("SELECT * FROM IDENTIFIER(:name)", {"name": table}).columns, ["id", "name"], "the columns")
-    add_file(it.folder, 1)
+    add_file(it.directory, 1)
     ben.conf.set("spark.sql.sources.useV1SourceList", "")
-    ben.read.parquet(str(it.folder)).createOrReplaceTempView("of_path")
-    add_file(it.folder, 2)
+    ben.read.parquet(str(it.directory)).createOrReplaceTempView("of_path")
+    add_file(it.directory, 2)
     equal(ids(ben, "of_path"), [1, 2], "a view of a path")
 
 
@@ -554,12 +554,12 @@ def concurrent_creates_leave_the_rows_of_one_that_succeeds(it):
 
 
 @case("with_the_plug_in")
-def two_writers_of_a_new_folder_leave_the_rows_of_one(it):
+def two_writers_of_a_new_directory_leave_the_rows_of_one(it):
     for mode in ("overwrite", "ignore", "error"):
-        folder = it.folder / mode
+        directory = it.directory / mode
         frames = [blocked(it.ana, 1), blocked(it.ben, 2)]
-        errors = at_once(*(lambda rows=rows: rows.write.parquet(str(folder), mode=mode) for rows in frames))
-        found = ids(it.ana, by_path(folder))
+        errors = at_once(*(lambda rows=rows: rows.write.parquet(str(directory), mode=mode) for rows in frames))
+        found = ids(it.ana, by_path(directory))
         assert found in ([1], [2]), f"mode {mode}: {found}"
         winner, loser = errors if found == [1] else reversed(errors)
         equal(winner, None, f"the error of the writer whose rows are there, with mode {mode}")
@@ -585,7 +585,7 @@ def waits_for_lock(sql):
 def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
     ana, ben, table = it.ana, it.ben, it.table
     ana.sql(f"CREATE TABLE {table} USING parquet AS SELECT 1L AS id")
-    folder = location(ana, table)
+    directory = location(ana, table)
     endless = "SELECT id FROM range(0, 1, 1, 1) WHERE reflect('java.lang.Thread', 'sleep', 600000L) != ''"
 
     def hold_lock():
@@ -600,7 +600,7 @@ def an_overwrite_that_has_waited_for_a_drop_writes_nothing(it):
     with ThreadPoolExecutor(3) as threads:
         threads.submit(hold_lock)
         try:
-            wait_until("the first OVERWRITE runs", (folder / "_temporary").exists)
+            wait_until("the first OVERWRITE runs", (directory / "_temporary").exists)
             drop = line_up(ana, f"DROP TABLE {table}")
             overwrite = line_up(ben, f"INSERT OVERWRITE {table} VALUES (2)")
         finally:
@@ -646,7 +646,7 @@ def two_overwrites_of_a_new_partition_leave_the_rows_of_one(it):
 
 @case("with_the_plug_in", "short")
 def hives_writer_waits_for_another_append_to_a_new_partition(it):
-    """It empties the folder of a partition that the catalog does not have yet."""
+    """It empties the directory of a partition that the catalog does not have yet."""
     it.ana.sql(f"CREATE TABLE {it.table} (id BIGINT) STORED AS parquet PARTITIONED BY (day INT)")
     it.ben.sql("SET spark.sql.hive.convertMetastoreParquet = false")
     head = f"INSERT INTO {it.table} PARTITION (day = 1)"
@@ -670,19 +670,19 @@ def a_view_of_another_schema_follows_its_table(it):
         ana.sql(text)
     ana.sql("CREATE VIEW v AS SELECT id FROM t")
     equal(read_often(ben, f"{schema}.v"), [1], "at first")
-    add_file(it.folder, 2)
-    ana.sql(f"ALTER TABLE t SET LOCATION '{it.folder}'")
+    add_file(it.directory, 2)
+    ana.sql(f"ALTER TABLE t SET LOCATION '{it.directory}'")
     equal(ids(ben, f"{schema}.v"), [2], "after SET LOCATION")
 
 
 @case("with_the_plug_in", "short")
-def a_view_of_a_folder_with_other_partition_columns_fails(it):
+def a_view_of_a_directory_with_other_partition_columns_fails(it):
     def view_after_change(before, after, schema="id BIGINT"):
-        folder = it.folder / uuid.uuid4().hex
-        add_file(folder / before, 1)
-        it.ana.read.schema(schema).parquet(str(folder)).createOrReplaceTempView("by_day")
-        shutil.rmtree(folder)
-        add_file(folder / after, 2)
+        directory = it.directory / uuid.uuid4().hex
+        add_file(directory / before, 1)
+        it.ana.read.schema(schema).parquet(str(directory)).createOrReplaceTempView("by_day")
+        shutil.rmtree(directory)
+        add_file(directory / after, 2)
         return it.ana.table("by_day")
 
     advice = "Create the DataFrame or view again"
@@ -703,34 +703,34 @@ def the_values_of_partitions_can_end_with_a_slash(it):
 
 
 @case("as_in_plain_spark", "short")
-def a_folder_can_have_a_colon_in_its_name(it):
-    it.ana.range(2).write.parquet(f"{it.folder}/10:00/rows")
-    equal(ids(it.ana, by_path(f"{it.folder}/10:00/rows")), [0, 1], "the rows")
+def a_directory_can_have_a_colon_in_its_name(it):
+    it.ana.range(2).write.parquet(f"{it.directory}/10:00/rows")
+    equal(ids(it.ana, by_path(f"{it.directory}/10:00/rows")), [0, 1], "the rows")
 
 
 @case("with_the_plug_in", "short")
 def what_a_server_leaves_when_it_dies_in_its_commit_blocks_no_repetition(it):
     ana, table = it.ana, it.table
-    # The hash of this job's id, in Java, is the number of its folder.
+    # The hash of this job's id, in Java, is the number of its directory.
     job = "0f8fad5b-d9cb-469f-a165-70867728950e"
     number = functools.reduce(lambda hashed, letter: 31 * hashed + ord(letter), job, 0) & 0x7FFFFFFF
-    add_file(it.folder / f"table/_temporary/{number}/task_1", 8)
-    add_file(it.folder / "table", 9, name=f"part-00000-{job}-c000.parquet")
-    ana.sql(f"CREATE TABLE {table} USING parquet LOCATION '{it.folder}/table' AS SELECT 1L AS id")
+    add_file(it.directory / f"table/_temporary/{number}/task_1", 8)
+    add_file(it.directory / "table", 9, name=f"part-00000-{job}-c000.parquet")
+    ana.sql(f"CREATE TABLE {table} USING parquet LOCATION '{it.directory}/table' AS SELECT 1L AS id")
     equal(ids(ana, table), [1], "the table")
-    add_file(it.folder / f"dynamic/.spark-staging-{job}/_temporary/{number}/task_1/day=1", 8)
-    ana.sql(f"CREATE TABLE {table}_too USING parquet LOCATION '{it.folder}/dynamic' AS SELECT 1L AS id")
+    add_file(it.directory / f"dynamic/.spark-staging-{job}/_temporary/{number}/task_1/day=1", 8)
+    ana.sql(f"CREATE TABLE {table}_too USING parquet LOCATION '{it.directory}/dynamic' AS SELECT 1L AS id")
     for mode in ("error", "ignore"):
-        add_file(it.folder / mode / "_temporary/17/task_1", 8)
-        ana.range(1).write.parquet(str(it.folder / mode), mode=mode)
-        equal(ids(ana, by_path(it.folder / mode)), [0], f"a folder with mode {mode}")
+        add_file(it.directory / mode / "_temporary/17/task_1", 8)
+        ana.range(1).write.parquet(str(it.directory / mode), mode=mode)
+        equal(ids(ana, by_path(it.directory / mode)), [0], f"a directory with mode {mode}")
 
 
 # Long commits.
 
 
 def slow_writers(it):
-    """Three kinds of OVERWRITE, each with its folder. Ana's take a second for each row."""
+    """Three kinds of OVERWRITE, each with its directory. Ana's take a second for each row."""
     ana, table = it.ana, it.table
     ana.conf.set("mapreduce.output.basename", "slow")
     ana.conf.set("spark.sql.files.maxRecordsPerFile", "1")
@@ -739,41 +739,41 @@ def slow_writers(it):
     def overwrite_table(spark, rows):
         spark.sql(f"INSERT OVERWRITE {table} SELECT id FROM range({rows.start}, {rows.stop}, 1, 1)")
 
-    def overwrite_folder(spark, rows):
-        spark.range(rows.start, rows.stop, 1, 1).write.parquet(str(it.folder / "files"), mode="overwrite")
+    def overwrite_directory(spark, rows):
+        spark.range(rows.start, rows.stop, 1, 1).write.parquet(str(it.directory / "files"), mode="overwrite")
 
     def overwrite_partitions(spark, rows):
         frame = spark.range(rows.start, rows.stop, 1, 1).selectExpr("id", "id % 1000 AS slow")
         writer = frame.write.option("partitionOverwriteMode", "dynamic").partitionBy("slow")
-        writer.parquet(str(it.folder / "partitions"), mode="overwrite")
+        writer.parquet(str(it.directory / "partitions"), mode="overwrite")
 
     return [
         (location(ana, table), overwrite_table),
-        (it.folder / "files", overwrite_folder),
-        (it.folder / "partitions", overwrite_partitions),
+        (it.directory / "files", overwrite_directory),
+        (it.directory / "partitions", overwrite_partitions),
     ]
 
 
-def published(folder):
-    return len(list(folder.glob("slow*")))
+def published(directory):
+    return len(list(directory.glob("slow*")))
 
 
 @case("mostly_waiting")
 def two_overwrites_leave_the_rows_of_one_although_a_commit_takes_60_s(it):
-    def race(folder, overwrite):
+    def race(directory, overwrite):
         with ThreadPoolExecutor(1) as thread:
             first = thread.submit(overwrite, it.ana, range(60))
-            wait_until("the commit begins", lambda: published(folder) or first.done())
+            wait_until("the commit begins", lambda: published(directory) or first.done())
             began = time.monotonic()
             overwrite(it.ben, range(1000, 1001))
             first.result()
         assert time.monotonic() - began > 55, "the commit was too short for this test"
         # Ben replaces only one of the partitions.
-        wanted = [*range(1, 60), 1000] if folder.name == "partitions" else [1000]
-        equal(ids(it.ben, by_path(folder)), wanted, f"the rows after {overwrite.__name__}")
+        wanted = [*range(1, 60), 1000] if directory.name == "partitions" else [1000]
+        equal(ids(it.ben, by_path(directory)), wanted, f"the rows after {overwrite.__name__}")
 
-    def ben_waits(folder, overwrite):
-        return lambda: race(folder, overwrite)
+    def ben_waits(directory, overwrite):
+        return lambda: race(directory, overwrite)
 
     equal(at_once(*(ben_waits(*writer) for writer in slow_writers(it))), [None] * 3, "the errors")
 
@@ -785,16 +785,16 @@ def a_commit_stops_when_it_has_lost_its_lock(it):
     server = f"sc://127.0.0.1:{server_of(it.ana)}"
     release = [os.environ["LIBRA_TEST_BIN"], "admin", "locks", "release", server, "--yes"]
     with ThreadPoolExecutor(3) as threads:
-        writes = {folder: threads.submit(overwrite, it.ana, range(60)) for folder, overwrite in slow_writers(it)}
+        writes = {directory: threads.submit(overwrite, it.ana, range(60)) for directory, overwrite in slow_writers(it)}
         wait_until("all commits begin", lambda: all(map(published, writes)))
         os.kill(process, signal.SIGSTOP)
         try:
             wait_until("the locks are released", lambda: subprocess.run(release, capture_output=True).returncode == 0)
         finally:
             os.kill(process, signal.SIGCONT)
-        for folder, write in writes.items():
+        for directory, write in writes.items():
             fails(write.result, "has lost its lock")
-            assert published(folder) < 60, f"the commit to {folder} has gone on"
+            assert published(directory) < 60, f"the commit to {directory} has gone on"
 
 
 # One by one, because the load of one case would keep the sessions of the next from a server.

@@ -19,10 +19,10 @@ use crate::common::TIME_LIMIT;
 /// Version of the Spark in `SPARK_HOME`. Its PySpark runs the notebooks.
 const SPARK_VERSION: &str = "4.3";
 
-/// Path of a file in this folder.
+/// Path of a file in this directory.
 pub(crate) fn file(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/connect");
-    folder.join(name)
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/connect");
+    directory.join(name)
 }
 
 /// The path in an environment variable that `tests/run` sets.
@@ -32,7 +32,7 @@ pub(crate) fn variable(name: &str) -> Result<PathBuf> {
     Ok(value.into())
 }
 
-/// The folder of Spark, with the JDBC driver.
+/// The directory of Spark, with the JDBC driver.
 fn spark_home() -> Result<PathBuf> {
     variable("SPARK_HOME")
 }
@@ -47,13 +47,13 @@ pub(crate) fn program(name: &str) -> Result<Command> {
 
 /// Python with this version of PySpark, which runs a script.
 pub(crate) fn pyspark(version: &str, script: &str) -> Result<Command> {
-    let folder = match version {
+    let directory = match version {
         SPARK_VERSION => Some(spark_home()?.join("..")),
         "4.0" => None,
         _ => Some(variable("LIBRA_TEST_CLIENTS")?.join(format!("pyspark-{version}"))),
     };
     let mut command = program("python")?;
-    command.envs(folder.map(|folder| ("PYTHONPATH", folder)));
+    command.envs(directory.map(|directory| ("PYTHONPATH", directory)));
     command.arg(file(script));
     Ok(command)
 }

@@ -8,13 +8,13 @@ import uuid
 from libra_kit import Rest, equal, eventually, fails, has_ended, run_cases, spark_session, wait_until
 from pyspark.sql.streaming import StreamingQueryListener
 
-USER, TABLE, FOLDER = "ann@example.org", f"t{uuid.uuid4().hex}", tempfile.mkdtemp()
+USER, TABLE, DIRECTORY = "ann@example.org", f"t{uuid.uuid4().hex}", tempfile.mkdtemp()
 api, spark = Rest(sys.argv[1]), spark_session(f"sc://{sys.argv[2]}/;user_id={USER}")
 
 
 def note(name):
     """Spark calls each function in a process of its own."""
-    open(f"{FOLDER}/{name}", "w").close()
+    open(f"{DIRECTORY}/{name}", "w").close()
 
 
 def save(batch, _):
@@ -43,7 +43,7 @@ def three_streams_run_and_end():
     spark.streams.addListener(Listener())
     queries = [it.start() for it in (writer().foreachBatch(save), writer().foreach(lambda _: note("rows")), writer().format("noop"))]
     errors = lambda: [error for it in queries if (error := it.exception())]
-    eventually(lambda: errors() or sorted(os.listdir(FOLDER)), ["batches", "rows", "started"], "the calls", seconds=180)
+    eventually(lambda: errors() or sorted(os.listdir(DIRECTORY)), ["batches", "rows", "started"], "the calls", seconds=180)
     running = streams()
     equal([(it["state"], it["user"]) for it in running], [("running", USER)] * 3)
     equal(spark.range(3).count(), 3, "a query in the only slot")

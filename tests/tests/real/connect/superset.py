@@ -6,7 +6,7 @@ and the next round begins, until this process is killed. An error or a wrong res
 
 import sys
 
-sys.path.pop(0)  # The folder of this file, which would hide the package `superset`.
+sys.path.pop(0)  # The directory of this file, which would hide the package `superset`.
 
 import datetime
 import os

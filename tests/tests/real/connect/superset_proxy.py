@@ -6,7 +6,7 @@ refusal is Libra's.
 
 import sys
 
-sys.path.pop(0)  # The folder of this file, which would hide the package `superset`.
+sys.path.pop(0)  # The directory of this file, which would hide the package `superset`.
 
 import os
 import tempfile

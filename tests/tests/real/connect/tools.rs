@@ -45,8 +45,8 @@ async fn long_real_database_tools_go_on_when_a_coordinator_is_killed() -> Result
     let (balancer, address) = Balancer::start(ports.collect::<Result<_>>()?).await?;
     let mut superset = python("LIBRA_TEST_SUPERSET", "connect/superset.py")?;
     superset.arg(format!("spark+libra://token:{token}@{address}?tls=false"));
-    let folder = tempfile::tempdir()?;
-    let mut superset = GroupProcess::start("superset", superset, &folder.path().join("log"))?;
+    let directory = tempfile::tempdir()?;
+    let mut superset = GroupProcess::start("superset", superset, &directory.path().join("log"))?;
     let dbeaver = |mut command: Command, url: String| {
         command
             .arg(file("DBeaver.java"))

@@ -114,13 +114,13 @@ async fn answer(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_gets_its_pod_and_its_settings_without_spark_submit() -> Result<()> {
     let home = tempfile::tempdir()?;
-    let folder = home.path().join("conf");
-    fs::create_dir(&folder)?;
+    let directory = home.path().join("conf");
+    fs::create_dir(&directory)?;
     fs::write(
-        folder.join("spark-defaults.conf"),
+        directory.join("spark-defaults.conf"),
         "spark.driver.memory 9g\nspark.task.cpus 3",
     )?;
-    fs::write(folder.join("core-site.xml"), "<configuration/>")?;
+    fs::write(directory.join("core-site.xml"), "<configuration/>")?;
     let kubernetes = Kubernetes::default();
     kubernetes.shows_pod.send_replace(true);
     launch_and_close(&kubernetes, &home.path().to_string_lossy(), json!({})).await?;

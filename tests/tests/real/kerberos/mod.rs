@@ -35,7 +35,7 @@ async fn node_with(
 /// Runs a function of `clients.py` with the ticket of `user`, in the venv that `variable` names.
 async fn run(variable: &'static str, function: &str, user: &str, protection: &str) -> Result<()> {
     let (stub, master, kdc) = tokio::try_join!(stub(), StubMaster::start(), Kdc::start())?;
-    let (node, folder) = (
+    let (node, directory) = (
         node_with(&stub, &master, &kdc, protection).await?,
         tempfile::tempdir()?,
     );
@@ -53,7 +53,7 @@ async fn run(variable: &'static str, function: &str, user: &str, protection: &st
     let mut script = python(variable, "kerberos/clients.py")?;
     script
         .args([function, &given.to_string()])
-        .current_dir(&folder);
+        .current_dir(&directory);
     script
         .env("KRB5_CONFIG", kdc.config())
         .env("KRB5CCNAME", kdc.ticket(user)?);

@@ -11,15 +11,15 @@ use crate::rights::run_with_rights;
 #[tokio::test]
 async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let folder = dir.path().display();
+    let directory = dir.path().display();
     let settings = format!(
         "extensions=io.delta.sql.DeltaSparkSessionExtension,org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions
          defaultCatalog=ice
          catalog.ice=org.apache.iceberg.spark.SparkCatalog
          catalog.ice.type=jdbc
          catalog.ice.jdbc.schema-version=V1
-         catalog.ice.uri=jdbc:sqlite:{folder}/catalog.db
-         catalog.ice.warehouse={folder}/tables
+         catalog.ice.uri=jdbc:sqlite:{directory}/catalog.db
+         catalog.ice.warehouse={directory}/tables
          catalog.db=org.apache.spark.sql.execution.datasources.v2.jdbc.JDBCTableCatalog
          catalog.db.url=jdbc:derby:memory:db;create=true"
     );
@@ -39,7 +39,7 @@ async fn real_owners_and_names_of_jdbc_and_iceberg_reach_the_registry() -> Resul
         "spark.sql.defaultCatalog": "files",
         "spark.sql.catalog.files": iceberg,
         "spark.sql.catalog.files.type": "hadoop",
-        "spark.sql.catalog.files.warehouse": format!("file:{folder}/files"),
+        "spark.sql.catalog.files.warehouse": format!("file:{directory}/files"),
         "spark.sql.catalog.dead": iceberg,
         "spark.sql.catalog.dead.type": "rest",
         "spark.sql.catalog.dead.uri": "http://127.0.0.1:1",

@@ -1,4 +1,4 @@
-"""What the scripts of this folder share. See `libra_kit.users` for their arguments."""
+"""What the scripts of this directory share. See `libra_kit.users` for their arguments."""
 
 import os
 

@@ -20,9 +20,9 @@ from pyspark.sql import SparkSession
 SparkSession.builder.getOrCreate().sql('DELETE FROM t WHERE id = 0')
 ";
 
-fn libra(folder: &Path, arguments: &str) -> Result<Command> {
+fn libra(directory: &Path, arguments: &str) -> Result<Command> {
     let mut command = Command::new(built_binary("libra")?);
-    command.current_dir(folder).args(arguments.split(' '));
+    command.current_dir(directory).args(arguments.split(' '));
     for (key, _) in std::env::vars() {
         if key.starts_with("AWS_") || key.starts_with("LIBRA_") && key != "LIBRA_CACHE_DIR" {
             command.env_remove(key);
@@ -31,8 +31,8 @@ fn libra(folder: &Path, arguments: &str) -> Result<Command> {
     Ok(command)
 }
 
-fn dev(folder: &Path, store: &ObjectStore, arguments: &str) -> Result<Command> {
-    let mut command = libra(folder, &format!("dev {arguments}"))?;
+fn dev(directory: &Path, store: &ObjectStore, arguments: &str) -> Result<Command> {
+    let mut command = libra(directory, &format!("dev {arguments}"))?;
     if !arguments.contains(ELASTIC) {
         command.arg(format!("--spark-port={}", free_port()?));
     }
@@ -65,11 +65,11 @@ async fn expect(command: Command, code: i32, text: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Result<()> {
-    let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
-    let (folder, port) = (folder.path(), free_port()?);
+    let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let (directory, port) = (directory.path(), free_port()?);
     let delta = |more: &str| {
         dev(
-            folder,
+            directory,
             &store,
             &format!("--port {port} --table-format delta {more}"),
         )
@@ -84,34 +84,34 @@ async fn long_real_sessions_and_batches_have_delta_tables_in_a_bucket() -> Resul
     with_wrong_key.env("AWS_SECRET_ACCESS_KEY", "wrong");
     expect(with_wrong_key, 1, "rejected the credentials").await?;
 
-    Box::pin(use_tables(folder, &store, "delta", false)).await?;
+    Box::pin(use_tables(directory, &store, "delta", false)).await?;
 
     expect(delta("--warehouse s3a://team/t")?, 1, "was made with").await?;
-    let with_new_folder = delta("--warehouse s3a://lake/t --data-dir new")?;
+    let with_new_directory = delta("--warehouse s3a://lake/t --data-dir new")?;
     expect(
-        with_new_folder,
+        with_new_directory,
         1,
-        "mydata, created with another data folder",
+        "mydata, created with another data directory",
     )
     .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_sessions_and_batches_have_iceberg_tables_in_a_bucket() -> Result<()> {
-    let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
-    let folder = folder.path();
-    Box::pin(use_tables(folder, &store, "iceberg", false)).await
+    let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    let directory = directory.path();
+    Box::pin(use_tables(directory, &store, "iceberg", false)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_real_a_view_of_a_delta_table_outlives_a_night_without_servers() -> Result<()> {
-    let (store, folder) = (ObjectStore::start().await?, tempfile::tempdir()?);
-    Box::pin(use_tables(folder.path(), &store, "delta", true)).await
+    let (store, directory) = (ObjectStore::start().await?, tempfile::tempdir()?);
+    Box::pin(use_tables(directory.path(), &store, "delta", true)).await
 }
 
 /// Runs `libra dev`, and writes tables in a session and a batch.
 async fn use_tables(
-    folder: &Path,
+    directory: &Path,
     store: &ObjectStore,
     format: &str,
     is_elastic: bool,
@@ -123,10 +123,10 @@ async fn use_tables(
     } else {
         arguments
     };
-    let mut command = dev(folder, store, &arguments)?;
+    let mut command = dev(directory, store, &arguments)?;
     // Delta fails if this replaces its own extension. Spark only warns of the missing class.
     command.arg("--set=spark.config.spark.sql.extensions=of.the.User");
-    let mut running = GroupProcess::start("libra dev", command, &folder.join("log"))?;
+    let mut running = GroupProcess::start("libra dev", command, &directory.join("log"))?;
     until("libra dev to be ready", LIMIT, || {
         let (ended, printed) = (running.exited(), running.printed());
         async move {
@@ -158,8 +158,8 @@ async fn use_tables(
         "{detail}"
     );
     sql("CREATE TEMPORARY VIEW v AS SELECT id FROM t").await?;
-    std::fs::write(folder.join("job.py"), BATCH)?;
-    expect(libra(folder, &format!("submit --url {url} job.py"))?, 0, "").await?;
+    std::fs::write(directory.join("job.py"), BATCH)?;
+    expect(libra(directory, &format!("submit --url {url} job.py"))?, 0, "").await?;
     if is_elastic {
         until("the last server to end", LIMIT, || async {
             let group: Value = api.get("server-groups/default").await?.json(&[200])?;
@@ -175,14 +175,14 @@ async fn use_tables(
             "{code}"
         );
     }
-    // No file has the secret, and no command line that names the folder. Other tests use the same secret.
+    // No file has the secret, and no command line that names the directory. Other tests use the same secret.
     let mut search = Command::new("bash");
     search
         .args([
             "-c",
             r#"grep -rlF "$SECRET" . || pgrep -af "$PWD" | grep -F "$SECRET""#,
         ])
-        .current_dir(folder)
+        .current_dir(directory)
         .env("SECRET", ObjectStore::SECRET_KEY);
     expect(search, 1, "").await?;
     running.signal(Signal::INT)?;

@@ -19,7 +19,7 @@ def schema(user, using):
     return f"{CATALOGS[using]}.{SCHEMA}_{user}"
 
 
-def folder(user, using):
+def directory(user, using):
     return f"s3a://team/{SCHEMA}/{user}/{using}"
 
 
@@ -27,7 +27,7 @@ def create_sources(using):
     for user in SQL:
         admin(f"CREATE SCHEMA {schema(user, using)}")
         admin(f"GRANT CREATE ON SCHEMA {schema(user, using)} TO {user}")
-        admin(f"GRANT PATH ON '{folder(user, using)}' TO {user}")
+        admin(f"GRANT PATH ON '{directory(user, using)}' TO {user}")
         SQL[user](f"CREATE TABLE {schema(user, using)}.src USING {using} AS SELECT 1 AS id")
 
 
@@ -38,7 +38,7 @@ def run_pipeline(user, using, sql):
     SparkConnectGraphElementRegistry(spark(user), graph).register_sql(sql, Path("all.sql"))
     events = []
     try:
-        events.extend(start_run(spark(user), graph, None, False, None, False, f"{folder(user, using)}/pipeline"))
+        events.extend(start_run(spark(user), graph, None, False, None, False, f"{directory(user, using)}/pipeline"))
     except Exception as error:
         raise RuntimeError(f"{error} {events}") from error
 
@@ -74,7 +74,7 @@ def iceberg_takes_the_properties_of_a_new_table_only_at_its_creation():
 
 def start_stream(user, using, source, target, name):
     rows = spark(user).readStream.table(source).selectExpr("id", "current_user() AS who")
-    writer = rows.writeStream.format(using).option("checkpointLocation", f"{folder(user, using)}/{name}")
+    writer = rows.writeStream.format(using).option("checkpointLocation", f"{directory(user, using)}/{name}")
     return writer.trigger(processingTime="1 second").toTable(target)
 
 

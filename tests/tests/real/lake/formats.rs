@@ -1,4 +1,4 @@
-//! Users of Delta Lake and Iceberg, with rights on. The cases are in the Python scripts of this folder.
+//! Users of Delta Lake and Iceberg, with rights on. The cases are in the Python scripts of this directory.
 
 use std::collections::BTreeMap;
 
@@ -76,7 +76,7 @@ async fn long_real_rights_hold_with_iceberg_in_the_place_of_sparks_catalog() -> 
 #[tokio::test]
 async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let lake = Lake::start().await?;
-    let spark = || quick_spark(&lake).conf("spark.libra.sharedFolder", "s3a://team/shared");
+    let spark = || quick_spark(&lake).conf("spark.libra.sharedDirectory", "s3a://team/shared");
     let (one, other) = tokio::try_join!(spark().start(), spark().start())?;
     let mut of_batches: BTreeMap<_, _> = lake.spark_settings().into_iter().collect();
     of_batches.insert("spark.driver.extraClassPath".to_owned(), lake.jars.clone());
@@ -100,7 +100,7 @@ async fn long_real_two_servers_a_batch_and_dbt_share_tables() -> Result<()> {
     let find = |start: &str| requests.iter().find(|it| it.starts_with(start));
     ensure!(
         find("PUT /team/shared/uploads/").is_some(),
-        "the shared folder has no upload"
+        "the shared directory has no upload"
     );
     assert_eq!(find("PUT /lake/warehouse/_libra"), None);
     run_users("real/lake/with_dbt.py", &node, &[&tokens]).await

@@ -148,7 +148,7 @@ def of_views(t):
 
 def of_delta(t):
     select, modify, own, create = rights_on(t)
-    folder, by_path = f"{FILES}/delta", f"delta.`{FILES}/delta`"
+    directory, by_path = f"{FILES}/delta", f"delta.`{FILES}/delta`"
     features = "delta.enableChangeDataFeed = true, delta.enableDeletionVectors = true"
     alice(f"CREATE TABLE {t}_feed USING delta TBLPROPERTIES ({features}) AS {ROWS}")
     alice(f"CREATE TABLE {t}_plain USING parquet AS {ROWS}")
@@ -199,16 +199,16 @@ def of_delta(t):
         kind(f"DESCRIBE DETAIL '{FILES}/plain'", PATH),
         kind(f"CONVERT TO DELTA parquet.`{FILES}/plain`", PATH),
         kind(f"CREATE TABLE {by_path} USING delta TBLPROPERTIES ({features}) AS {ROWS}", PATH),
-        kind(lambda it: writer(it, "delta", "append").save(folder), PATH, what="save"),
-        kind(lambda it: it.read.format("delta").load(folder).collect(), PATH, what="load"),
+        kind(lambda it: writer(it, "delta", "append").save(directory), PATH, what="save"),
+        kind(lambda it: it.read.format("delta").load(directory).collect(), PATH, what="load"),
         kind(f"INSERT INTO {by_path} {ROWS}", PATH),
         kind(f"DELETE FROM {by_path}", PATH),
-        kind(f"SELECT * FROM table_changes_by_path('{folder}', 0)", PATH),
-        kind(f"DESCRIBE HISTORY '{folder}'", PATH),
+        kind(f"SELECT * FROM table_changes_by_path('{directory}', 0)", PATH),
+        kind(f"DESCRIBE HISTORY '{directory}'", PATH),
         kind(f"OPTIMIZE {by_path}", PATH),
         kind(f"CREATE TABLE delta.`{FILES}/copy` SHALLOW CLONE {t}", PATH, select),
         kind(f"CREATE TABLE {t}_4 SHALLOW CLONE {by_path}", create, PATH, by=[]),
-        kind(f"CREATE TABLE {t}_4 USING delta LOCATION '{folder}'", create, PATH),
+        kind(f"CREATE TABLE {t}_4 USING delta LOCATION '{directory}'", create, PATH),
         # Delta reads these texts only while the command runs.
         kind(f"ALTER TABLE {t}_like ADD CONSTRAINT c CHECK ({RUNS_CODE})", f"{own}_like", "CODE", by=[]),
         kind(f"ALTER TABLE {t}_like ADD CONSTRAINT c CHECK (id IN (SELECT id FROM {SECRET}))", f"{own}_like", "CODE", by=[]),
@@ -355,9 +355,9 @@ def iceberg_in_metastore():
 
 
 def parquet():
-    # Local files, because SeaweedFS still shows the folder of a dropped table for a while.
-    with tempfile.TemporaryDirectory() as folder:
-        admin(f"CREATE SCHEMA {HOME}_local LOCATION 'file:{folder}'")
+    # Local files, because SeaweedFS still shows the directory of a dropped table for a while.
+    with tempfile.TemporaryDirectory() as directory:
+        admin(f"CREATE SCHEMA {HOME}_local LOCATION 'file:{directory}'")
         admin(f"GRANT CREATE ON SCHEMA {HOME}_local TO alice")
         yield from kinds("parquet", of_all_formats(f"{HOME}_local.plain", "parquet"))
         yield strangers_see_no_tables, f"{HOME}_local"

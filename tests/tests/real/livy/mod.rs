@@ -29,10 +29,10 @@ async fn run(script: &str, variable: &'static str) -> Result<()> {
         let watchdog = node.pid().context("a node does not run")?;
         nodes.push(format!("{}:{watchdog}", node.livy()));
     }
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let mut command = python(variable, &format!("livy/{script}"))?;
     command.env("LIBRA_URL", cluster.api(1)?.base());
-    command.arg(folder.path());
+    command.arg(directory.path());
     command.args([nodes.join(",").as_str(), PAUSE]);
     output_of(command, TIME_LIMIT).await.map(drop)
 }

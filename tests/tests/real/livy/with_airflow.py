@@ -1,6 +1,6 @@
 """Airflow with the example DAG, and the package `livy`, while coordinators are killed between two calls.
 
-with_airflow.py FOLDER NODES SECONDS: see proxy.py for the last two. LIBRA_URL is the REST address of one coordinator.
+with_airflow.py DIRECTORY NODES SECONDS: see proxy.py for the last two. LIBRA_URL is the REST address of one coordinator.
 """
 
 import os
@@ -15,7 +15,7 @@ from livy import LivyBatch, LivySession, SessionKind, SessionState
 
 import proxy
 
-FOLDER = pathlib.Path(sys.argv[1])
+DIRECTORY = pathlib.Path(sys.argv[1])
 PORT = proxy.start(sys.argv[2], float(sys.argv[3]))
 PROGRAM = """import sys, time
 from pyspark.sql import SparkSession
@@ -26,7 +26,7 @@ for second in range(10):
     time.sleep(1)
 """
 DAGS = pathlib.Path(__file__).resolve().parents[4] / "deploy/examples/airflow/dags"
-JOB = FOLDER / "job.py"
+JOB = DIRECTORY / "job.py"
 JOB.write_text(PROGRAM)
 
 
@@ -45,12 +45,12 @@ def use_package(url):
 
 def airflow(command, **variables):
     environment = os.environ | variables | {
-        "AIRFLOW_HOME": str(FOLDER),
+        "AIRFLOW_HOME": str(DIRECTORY),
         "AIRFLOW__CORE__LOAD_EXAMPLES": "False",
         "AIRFLOW__CORE__DAGS_FOLDER": str(DAGS),
         "AIRFLOW_CONN_LIVY_DEFAULT": f"livy://airflow:token@127.0.0.1:{PORT}",
     }
-    subprocess.run([pathlib.Path(sys.executable).with_name("airflow"), *command.split()], cwd=FOLDER, env=environment, check=True)
+    subprocess.run([pathlib.Path(sys.executable).with_name("airflow"), *command.split()], cwd=DIRECTORY, env=environment, check=True)
 
 
 def run_dag(url):
@@ -59,7 +59,7 @@ def run_dag(url):
     for is_deferrable in ("False", "True"):
         airflow("dags test daily_revenue 2026-01-01", AIRFLOW__OPERATORS__DEFAULT_DEFERRABLE=is_deferrable)
         # A retry would hide that a task has noticed a kill.
-        tasks = sqlite3.connect(FOLDER / "airflow.db").execute("SELECT state, try_number FROM task_instance")
+        tasks = sqlite3.connect(DIRECTORY / "airflow.db").execute("SELECT state, try_number FROM task_instance")
         equal(tasks.fetchall(), [("success", 1)] * 3)
     with LivySession.create(url, kind=SessionKind.SQL) as session:
         equal(session.download_sql("SELECT orders FROM daily_revenue")["orders"].tolist(), [500])

@@ -30,9 +30,9 @@ async fn long_real_sessions_survive_moves_and_restarts_of_the_only_server() -> R
 #[expect(clippy::print_stdout, reason = "the users print how long they wait")]
 async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<()> {
     let losses = moves + outages.len();
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     // The rows that clients upload are kept beside the tables.
-    let tables = folder.path().join("tables").display().to_string();
+    let tables = directory.path().join("tables").display().to_string();
     let spark = || {
         let spark = SparkServer::builder().with_plugin().runs_python();
         let spark = spark.conf("spark.sql.warehouse.dir", &tables);
@@ -50,8 +50,8 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
         [node.connect(), node.flight(), node.thrift(), node.livy()]
             .map(|port| format!("127.0.0.1:{port}")),
     );
-    command.arg(folder.path()).arg(losses.to_string()).arg(form);
-    let mut users = GroupProcess::start("users", command, &folder.path().join("log"))?;
+    command.arg(directory.path()).arg(losses.to_string()).arg(form);
+    let mut users = GroupProcess::start("users", command, &directory.path().join("log"))?;
     until_printed(&mut users, "busy", 1).await?;
 
     let drained = used.address();
@@ -71,7 +71,7 @@ async fn kill_servers(moves: usize, outages: &[Duration], form: &str) -> Result<
         .expect(0)?;
     std::mem::swap(&mut used, &mut other);
     until_up(&node, &other.address()).await?;
-    let killed = folder.path().join("killed");
+    let killed = directory.path().join("killed");
     for loss in 1..=losses {
         until_printed(&mut users, "ready", loss).await?;
         used.kill()?;

@@ -1,8 +1,8 @@
-"""Users whose Spark servers are killed: `notebook.py REST CONNECT FLIGHT THRIFT LIVY FOLDER LOSSES`.
+"""Users whose Spark servers are killed: `notebook.py REST CONNECT FLIGHT THRIFT LIVY DIRECTORY LOSSES`.
 
 They have a session each: through PySpark, ADBC, REST, Flight SQL, and with `--long` JDBC. First they print `busy`, and
 somebody drains their server. Before each loss they print `ready`. Then somebody
-kills a server, and creates the file `killed` in FOLDER. The users read everything, print `right`, and wait until it is gone.
+kills a server, and creates the file `killed` in DIRECTORY. The users read everything, print `right`, and wait until it is gone.
 """
 
 import concurrent.futures
@@ -24,7 +24,7 @@ from pyspark.sql.types import LongType
 from writers import Writers
 
 REST, CONNECT, FLIGHT = sys.argv[1:4]
-FOLDER = pathlib.Path(sys.argv[6])
+DIRECTORY = pathlib.Path(sys.argv[6])
 LOSSES = int(sys.argv[7])
 api = Rest(REST)
 # SQL that changes a session, with a query that depends on it.
@@ -36,7 +36,7 @@ SQL = [
     ("DECLARE VARIABLE day DATE DEFAULT DATE'2026-01-02'", "SELECT day", datetime.date(2026, 1, 2)),
     ("CREATE TEMPORARY VIEW changed AS SELECT 1", "SELECT count(*) FROM changed", 1),
     ("ALTER VIEW changed AS SELECT 2", "SELECT * FROM changed", 2),
-    (f"CREATE TEMPORARY TABLE files (n INT) USING csv OPTIONS (path '{FOLDER}/seven.csv')", "SELECT n FROM files", 7),
+    (f"CREATE TEMPORARY TABLE files (n INT) USING csv OPTIONS (path '{DIRECTORY}/seven.csv')", "SELECT n FROM files", 7),
 ]
 
 
@@ -47,7 +47,7 @@ def end_at_once(*error):
 
 
 sys.excepthook = end_at_once
-(FOLDER / "seven.csv").write_text("7\n")
+(DIRECTORY / "seven.csv").write_text("7\n")
 
 
 def rest(sql):
@@ -163,7 +163,7 @@ def read_half():
 
 
 def write_slowly():
-    written = FOLDER / "written"
+    written = DIRECTORY / "written"
     insert = f"INSERT OVERWRITE DIRECTORY '{written}' USING parquet SELECT id FROM range(2) WHERE {UNTIL_KILLED}"
     ends["write"] = fails(lambda: careful.sql(insert))
 
@@ -204,14 +204,14 @@ def servers():
 
 def work_during_drain():
     """Statements that run end on the old server, once. New ones do not wait for them."""
-    gate, script = FOLDER / "gate", FOLDER / "gated.sh"
-    script.write_text(f"echo ran >>{FOLDER}/runs; until [ -e {gate} ]; do sleep 0.1; done; cat")
+    gate, script = DIRECTORY / "gate", DIRECTORY / "gated.sh"
+    script.write_text(f"echo ran >>{DIRECTORY}/runs; until [ -e {gate} ]; do sleep 0.1; done; cat")
     gated = f"SELECT TRANSFORM(id) USING 'sh {script}' AS (id) FROM range(7, 8, 1, 1)"
     statements = [
         lambda: rest(gated),
         lambda: USERS[1](gated),
         lambda: spark.sql(gated).collect()[0].id,
-        lambda: spark.sql(gated).write.parquet(str(FOLDER / "gated")),
+        lambda: spark.sql(gated).write.parquet(str(DIRECTORY / "gated")),
     ]
     old = servers()
     with concurrent.futures.ThreadPoolExecutor(len(statements) + 1) as pool:
@@ -229,8 +229,8 @@ def work_during_drain():
         assert gate.exists() or not any(result.done() for result in results), results
         gate.touch()
         assert [result.result() for result in results] == ["7", "7", "7", None]
-    assert (FOLDER / "runs").read_text().count("ran") == len(statements)
-    assert spark.read.parquet(str(FOLDER / "gated")).count() == 1
+    assert (DIRECTORY / "runs").read_text().count("ran") == len(statements)
+    assert spark.read.parquet(str(DIRECTORY / "gated")).count() == 1
     fails(spark.table("dropped").count, "TABLE_OR_VIEW_NOT_FOUND")
 
 
@@ -238,14 +238,14 @@ spark.range(1).createTempView("dropped")
 spark.sql("DROP VIEW dropped")
 work_during_drain()
 views_have_the_same_rows()
-writers = Writers(FOLDER, *sys.argv[1:6])
+writers = Writers(DIRECTORY, *sys.argv[1:6])
 print("drained", flush=True)
 for _ in range(LOSSES):
-    wait_until("the next server", lambda: not (FOLDER / "killed").exists(), seconds=600)
+    wait_until("the next server", lambda: not (DIRECTORY / "killed").exists(), seconds=600)
     ends.clear()
     forgetful.sql("CREATE GLOBAL TEMPORARY VIEW everywhere AS SELECT 1")
     assert stays() == ["global temporary view everywhere"], stays()
-    grows = FOLDER / "grows.csv"
+    grows = DIRECTORY / "grows.csv"
     grows.write_text("a\n1\n")
     for session in (asks_sql, asks_columns):
         session.read.csv(str(grows), header=True).dropna().createOrReplaceTempView("complete")
@@ -260,7 +260,7 @@ for _ in range(LOSSES):
     interrupted = running_cells()
     writers.begin()
     print("ready", flush=True)
-    wait_until("the kill", (FOLDER / "killed").exists, seconds=600)
+    wait_until("the kill", (DIRECTORY / "killed").exists, seconds=600)
     began = time.monotonic()
     assert spark.sql("SELECT count(*) FROM even").collect()[0][0] == 5
     print(f"first cell after {time.monotonic() - began:.1f} s", flush=True)
@@ -281,6 +281,6 @@ for _ in range(LOSSES):
     # The next statement after a loss is refused, once.
     fails(forgetful.range(1).collect, "LIBRA_SESSION_RESET", "everywhere")
     assert forgetful.range(1).count() == 1 and not stays()
-    assert not (FOLDER / "written" / "_SUCCESS").exists()
+    assert not (DIRECTORY / "written" / "_SUCCESS").exists()
     read_everything()
     print("right", flush=True)

@@ -10,13 +10,13 @@ from pyhive import hive
 
 
 class Writers:
-    """Each client has a session of its own. The tasks end when `folder` has the file `killed`."""
+    """Each client has a session of its own. The tasks end when `directory` has the file `killed`."""
 
-    def __init__(self, folder, rest, connect, flight, thrift, livy):
-        self.table, self.api, self.rounds = folder / "appended", Rest(rest), 0
+    def __init__(self, directory, rest, connect, flight, thrift, livy):
+        self.table, self.api, self.rounds = directory / "appended", Rest(rest), 0
         self.table.mkdir()
-        self.script = folder / "until_killed.sh"
-        self.script.write_text(f"until [ -e {folder}/killed ] || [ ! -e {folder} ]; do sleep 0.2; done; cat")
+        self.script = directory / "until_killed.sh"
+        self.script.write_text(f"until [ -e {directory}/killed ] || [ ! -e {directory} ]; do sleep 0.2; done; cat")
         self.spark = spark_session(f"sc://{connect}")
         self.connections = {
             "flight": adbc_driver_flightsql.dbapi.connect(f"grpc://{flight}"),

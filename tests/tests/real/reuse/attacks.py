@@ -66,7 +66,7 @@ class CoresTaken:
         cancel(self.sleeper)
 
 
-def folder_of(table):
+def directory_of(table):
     return next(it[1] for it in rows(run(f"DESCRIBE EXTENDED {table}")) if it[0] == "Location").removeprefix("file:")
 
 
@@ -88,14 +88,14 @@ def writes_are_seen_also_in_subqueries_and_functions():
 
 
 @long_only
-def writes_of_other_programs_and_into_shared_folders_are_seen():
+def writes_of_other_programs_and_into_shared_directories_are_seen():
     run("CREATE TABLE host USING parquet AS SELECT 1L AS id")
     run("CREATE TABLE guest (id BIGINT, p INT) USING parquet PARTITIONED BY (p)")
-    run(f"ALTER TABLE guest ADD PARTITION (p = 1) LOCATION '{folder_of('host')}'")
-    queries = [f"SELECT sum(id) FROM {it}" for it in ("host", "guest WHERE p = 1", f"parquet.`{folder_of('host')}`")]
+    run(f"ALTER TABLE guest ADD PARTITION (p = 1) LOCATION '{directory_of('host')}'")
+    queries = [f"SELECT sum(id) FROM {it}" for it in ("host", "guest WHERE p = 1", f"parquet.`{directory_of('host')}`")]
 
     def write_from_outside():
-        pyarrow.parquet.write_table(pyarrow.table({"id": [4]}), f"{folder_of('host')}/outside.parquet")
+        pyarrow.parquet.write_table(pyarrow.table({"id": [4]}), f"{directory_of('host')}/outside.parquet")
         run("REFRESH TABLE host")
 
     for change, wanted in [(lambda: None, 1), (lambda: run("INSERT INTO host VALUES (2)"), 3), (write_from_outside, 7)]:
@@ -106,10 +106,10 @@ def writes_of_other_programs_and_into_shared_folders_are_seen():
 
 def only_the_partitions_of_the_query_are_listed():
     run("CREATE TABLE days (id BIGINT, day INT) USING parquet PARTITIONED BY (day)")
-    with tempfile.TemporaryDirectory() as folder:
-        run(f"ALTER TABLE days ADD PARTITION (day = 1) PARTITION (day = 2) LOCATION '{folder}'")
+    with tempfile.TemporaryDirectory() as directory:
+        run(f"ALTER TABLE days ADD PARTITION (day = 1) PARTITION (day = 2) LOCATION '{directory}'")
         is_new("SELECT count(*) FROM days WHERE day = 1", [[0]])
-        pyarrow.parquet.write_table(pyarrow.table({"id": [4]}), f"{folder}/outside.parquet")
+        pyarrow.parquet.write_table(pyarrow.table({"id": [4]}), f"{directory}/outside.parquet")
         assert run("SELECT count(*) FROM days WHERE day = 1")["reused"]
 
 
@@ -327,7 +327,7 @@ def cases():
     minute = time.time() // 60
     yield from [
         writes_are_seen_also_in_subqueries_and_functions,
-        writes_of_other_programs_and_into_shared_folders_are_seen,
+        writes_of_other_programs_and_into_shared_directories_are_seen,
         only_the_partitions_of_the_query_are_listed,
         views_variables_parameters_and_settings_count,
         comments_labels_and_unused_variables_do_not_count,

@@ -17,7 +17,7 @@ from libra_kit import DENIED, LivySession, Rest, fails, has_ended, request, run_
 from libra_kit.users import TOKENS, add_user, api, call, rest, session, shell
 
 NODES = json.loads(sys.argv[5])
-FOLDER = Path(tempfile.mkdtemp())
+DIRECTORY = Path(tempfile.mkdtemp())
 SELECT = "SELECT count(*) AS people FROM salaries"
 SLEEP = "SELECT java_method('java.lang.Thread', 'sleep', 600000L + id) FROM range(0, 1, 1, 1)"
 
@@ -95,9 +95,9 @@ def active_statements():
 
 
 def start_batch():
-    (FOLDER / "job.py").write_text(f"import time\nopen('{FOLDER}/runs', 'w').close()\ntime.sleep(600)")
-    batch = call("ann", "POST", "batches", {"file": f"{FOLDER}/job.py"})["batchId"]
-    wait_until("the batch runs", (FOLDER / "runs").exists)
+    (DIRECTORY / "job.py").write_text(f"import time\nopen('{DIRECTORY}/runs', 'w').close()\ntime.sleep(600)")
+    batch = call("ann", "POST", "batches", {"file": f"{DIRECTORY}/job.py"})["batchId"]
+    wait_until("the batch runs", (DIRECTORY / "runs").exists)
     return batch
 
 
@@ -105,7 +105,7 @@ def leaves(clients):
     batch = start_batch()
     notebook = session("ann")
     stream = notebook.readStream.format("rate").load().writeStream.format("noop").trigger(processingTime="5 seconds")
-    stream = stream.option("checkpointLocation", f"{FOLDER}/stream").start()
+    stream = stream.option("checkpointLocation", f"{DIRECTORY}/stream").start()
     wait_until("the stream runs", lambda: stream.lastProgress is not None or not stream.isActive)
     assert stream.isActive, stream.exception()
     pages = {f"console {url}": open_events(f"{url}/console/live") for url, *_ in NODES}
@@ -183,7 +183,7 @@ add_user("ben")
 rest("admin")("CREATE TABLE salaries AS SELECT * FROM range(3)")
 rest("admin")("GRANT SELECT ON salaries TO GROUP hr")
 rest("admin")("GRANT CREATE ON SCHEMA default TO ann")
-shell(f"libra admin rights grant CODE --to ann; libra admin rights grant PATH file:{FOLDER} --to ann")
+shell(f"libra admin rights grant CODE --to ann; libra admin rights grant PATH file:{DIRECTORY} --to ann")
 rest("ann")("CREATE TABLE notes AS SELECT 'a' AS text")
 PORTS = [over_rest, over_connect, over_flight, over_thrift, over_livy]
 CLIENTS = {f"{port.__name__} {address}": port(address) for node in NODES for port, address in zip(PORTS, node)}

@@ -88,8 +88,8 @@ async fn real_rights_hold_on_all_ports_and_after_a_restore() -> Result<()> {
             .set("spark.config.spark.sql.catalog.unused.sesame", "MARKED")
     };
     let (old, tokens) = run_with_rights(node(), "real/rights/ports.py", &["--short"]).await?;
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("backup").display().to_string();
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("backup").display().to_string();
     let said = admin(&old, &format!("backup {file}")).await?;
     ensure!(said.contains("5 tokens"), "{said}");
     drop(old);

@@ -49,6 +49,6 @@ def a_result_is_not_reused_after_a_file_became_unreadable():
 
 
 as_superuser("/warehouse", "MKDIRS&permission=777")
-with tempfile.TemporaryDirectory() as folder:
-    a_grant_on_hdfs_does_not_open_the_drivers_disk(Path(folder))
+with tempfile.TemporaryDirectory() as directory:
+    a_grant_on_hdfs_does_not_open_the_drivers_disk(Path(directory))
 a_result_is_not_reused_after_a_file_became_unreadable()

@@ -20,7 +20,7 @@ from libra_kit.users import PORTS, api, call, flight_connection, remote, session
 REPEATS = int(os.environ.get("LIBRA_TEST_REPEATS", 6)) if IS_LONG else 1
 USERS = through_all_ports()
 admin, alice, bob = (USERS[name][0] for name in ("admin", "alice", "bob"))
-FOLDER = Path(tempfile.mkdtemp())
+DIRECTORY = Path(tempfile.mkdtemp())
 
 
 def refused(user, sql):
@@ -82,17 +82,17 @@ def listings_follow_the_grants():
 
 def dbt_manages_grants():
     """dbt grants what its project says, reads the grants back, and revokes the others."""
-    (FOLDER / "models").mkdir()
-    (FOLDER / "dbt_project.yml").write_text("{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}")
+    (DIRECTORY / "models").mkdir()
+    (DIRECTORY / "dbt_project.yml").write_text("{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}")
     output = "{type: spark, method: session, host: none, schema: default}"
-    (FOLDER / "profiles.yml").write_text(f"shop: {{target: test, outputs: {{test: {output}}}}}")
+    (DIRECTORY / "profiles.yml").write_text(f"shop: {{target: test, outputs: {{test: {output}}}}}")
     models = {"totals": "bob", "plain": "analysts", "word": "GROUP analysts", "colon": "group:analysts"}
     for model, name in models.items():
         config = "{{ config(materialized='incremental', grants={'select': ['%s']}) }}" % name
-        (FOLDER / "models" / f"{model}.sql").write_text(f"{config} SELECT 1 AS n")
+        (DIRECTORY / "models" / f"{model}.sql").write_text(f"{config} SELECT 1 AS n")
         alice(f"CREATE TABLE {model} (n INT) USING parquet")
         alice(f"GRANT SELECT ON {model} TO carol, bob, GROUP analysts")
-    command = [Path(sys.executable).with_name("dbt"), "run", "--project-dir", FOLDER, "--profiles-dir", FOLDER]
+    command = [Path(sys.executable).with_name("dbt"), "run", "--project-dir", DIRECTORY, "--profiles-dir", DIRECTORY]
     subprocess.run(command, env={**os.environ, "SPARK_REMOTE": f"{remote('alice')};x-libra-pool=low-priority"}, check=True)
     of_model = call("admin", "GET", "statements?tag=dbt:totals")["statements"]
     assert {(it["pool"], it["description"]) for it in of_model} == {("low-priority", "dbt model totals")}, of_model
@@ -180,7 +180,7 @@ def who_replaces_a_table_does_not_change_its_owner():
 
 
 def a_refusal_names_the_grant_and_is_collected():
-    file = FOLDER / "it's.csv"
+    file = DIRECTORY / "it's.csv"
     file.write_text("1")
     spark = session("alice")
     attempts = [
@@ -277,7 +277,7 @@ def mixed(number, path):
 
 def mixed_load(path):
     """Runs them through all ports at once."""
-    jar = FOLDER / "tool.jar"
+    jar = DIRECTORY / "tool.jar"
     with zipfile.ZipFile(jar, "w") as file:
         file.writestr("tool.txt", "x")
     session("bob").addArtifact(str(jar))

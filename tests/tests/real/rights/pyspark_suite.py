@@ -23,12 +23,12 @@ SPARK_HOME = Path(pyspark.__file__).parent
 PYTHON = f"{os.environ['LIBRA_TEST_CLIENTS']}/bin/python"
 
 
-def run(user, names, folder):
+def run(user, names, directory):
     """Returns the verdict of each test in these modules, or with these names."""
-    os.environ.update(SPARK_HOME=str(SPARK_HOME), TMPDIR=folder, LIBRA_TOKEN=TOKENS[user])
+    os.environ.update(SPARK_HOME=str(SPARK_HOME), TMPDIR=directory, LIBRA_TOKEN=TOKENS[user])
     verdicts = {}
     for name in names:
-        verdicts |= SUITE["run"](name, CONNECT.split(":")[1], Path(folder), 1800, PYTHON)
+        verdicts |= SUITE["run"](name, CONNECT.split(":")[1], Path(directory), 1800, PYTHON)
     return verdicts
 
 

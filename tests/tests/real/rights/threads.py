@@ -106,10 +106,10 @@ def history():
 
 def pipeline(user, name, sql, command="run", storage=None, python=""):
     """Runs the program that `spark-pipelines` starts. Raises what it has printed if it fails."""
-    folder = Path(tempfile.mkdtemp())
-    (folder / "flows").mkdir()
-    (folder / "flows" / "all.sql").write_text(sql)
-    (folder / "flows" / "all.py").write_text(python)
+    directory = Path(tempfile.mkdtemp())
+    (directory / "flows").mkdir()
+    (directory / "flows" / "all.sql").write_text(sql)
+    (directory / "flows" / "all.py").write_text(python)
     spec = {
         "name": name,
         "storage": f"file://{storage or FILES / user / name}",
@@ -117,10 +117,10 @@ def pipeline(user, name, sql, command="run", storage=None, python=""):
         "libraries": [{"glob": {"include": "flows/**"}}],
         "configuration": {"spark.sql.shuffle.partitions": "2"},
     }
-    (folder / "spark-pipeline.yml").write_text(json.dumps(spec))
+    (directory / "spark-pipeline.yml").write_text(json.dumps(spec))
     program = [sys.executable, "-m", "pyspark.pipelines.cli", *command.split()]
     environment = {**os.environ, "SPARK_REMOTE": url(user), "SPARK_CONNECT_MODE_ENABLED": "1"}
-    subprocess.check_output(program, cwd=folder, env=environment, stderr=subprocess.STDOUT, text=True)
+    subprocess.check_output(program, cwd=directory, env=environment, stderr=subprocess.STDOUT, text=True)
 
 
 FLOWS = """
@@ -246,13 +246,13 @@ def streams():
 
     # No query would see these rows.
     bob = spark("bob")
-    folder = {row[0]: row[1] for row in SQL["bob"]("DESCRIBE TABLE EXTENDED bob.out")}["Location"]
-    admin(f"GRANT PATH ON '{folder}' TO bob")
+    directory = {row[0]: row[1] for row in SQL["bob"]("DESCRIBE TABLE EXTENDED bob.out")}["Location"]
+    admin(f"GRANT PATH ON '{directory}' TO bob")
     row = bob.sql("SELECT 7 AS id, 'x' AS who").write.mode("append")
     for write in (
         lambda: SQL["bob"]("INSERT INTO bob.out VALUES (7, 'x')"),
         lambda: row.saveAsTable("bob.out"),
-        lambda: row.parquet(folder),
+        lambda: row.parquet(directory),
     ):
         fails(write, "A streaming query has written")
     SQL["bob"]("INSERT OVERWRITE bob.out VALUES (7, 'x')")

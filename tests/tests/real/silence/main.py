@@ -92,17 +92,17 @@ def run(sql):
 
 
 class Client:
-    def __init__(self, number, name, command_of, folder):
+    def __init__(self, number, name, command_of, directory):
         self.name, self.answer = name, f"awake-{number}"
         self.marker = f"range({number}, {number + 1}, 1, 1)"
         sleep = f"reflect('java.lang.Thread', 'sleep', {1000 * SILENCE_SECONDS}L) = 'null'"
         query = f"SELECT concat('awake-', id) AS answer FROM {self.marker} WHERE {sleep}"
         command, text = command_of([GATE, f"INSERT INTO answers {query}" if name in WRITERS else query])
-        folder.mkdir()
-        (folder / "input").write_text(text)
-        self.log = folder / "log"
-        with (folder / "input").open() as given, self.log.open("w") as log:
-            self.process = subprocess.Popen(command, cwd=folder, stdin=given, stdout=log, stderr=log)
+        directory.mkdir()
+        (directory / "input").write_text(text)
+        self.log = directory / "log"
+        with (directory / "input").open() as given, self.log.open("w") as log:
+            self.process = subprocess.Popen(command, cwd=directory, stdin=given, stdout=log, stderr=log)
 
     def is_running(self):
         return self.process.poll() is None
@@ -135,9 +135,9 @@ def all_have(state, text):
     return lambda waiting: len(api.call("GET", f"statements?state={state}&text={text}")["statements"]) >= len(waiting)
 
 
-def main(folder):
+def main(directory):
     run("CREATE TABLE answers (answer STRING) USING parquet")
-    clients = [Client(number, *it, folder / str(number)) for number, it in enumerate((READERS | WRITERS).items(), 100)]
+    clients = [Client(number, *it, directory / str(number)) for number, it in enumerate((READERS | WRITERS).items(), 100)]
     wait_until("all clients are at the gate", clients, all_have("running", "nullopen"))
     subprocess.check_call([LIBRA, "admin", "pools", "pause", "default"])
     run("SELECT reflect('java.lang.System', 'setProperty', 'gate', 'open')")

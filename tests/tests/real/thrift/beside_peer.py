@@ -99,9 +99,9 @@ def dbt(port):
     """Builds the example project twice, so that the incremental model has something to add."""
     project, cursor = HERE.resolve().parents[3] / "deploy/examples/dbt", cursor_of(port)
     login = {"THRIFT_HOST": "127.0.0.1", "THRIFT_PORT": str(port), "THRIFT_USER": "alice", "LIBRA_TOKEN": "alice-password"}
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         build = [Path(sys.executable).with_name("dbt"), "build", "--project-dir", project, "--profiles-dir", project]
-        build += ["--target", "thrift", "--target-path", folder, "--log-path", folder]
+        build += ["--target", "thrift", "--target-path", directory, "--log-path", directory]
         assert "PASS=7 " in run(*build, **login)
         cursor.execute("INSERT INTO shop.raw_orders VALUES (3, 1, 100, 'paid', 3)")
         assert "PASS=5 " in run(*build, "--exclude-resource-type", "seed", **login)

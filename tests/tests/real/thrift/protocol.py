@@ -156,7 +156,7 @@ def each_key_of_the_peer_was_judged():
             for entry in filter(re.compile(r"HiveConf|SQLConf\$\.|HiveUtils|jdbc/Hive|thriftserver/|hive/service").search, jar.namelist()):
                 # A whole constant of a class: its length comes before it, and the tag of the next one after it.
                 keys.update(re.findall(rb"(?s)\x01\0.((?:hive\.server2|spark\.sql\.(?:hive\.)?thrift[Ss]erver)\.[\w.-]*\w)(?=[\x01-\x13])", jar.read(entry)))
-    text = (Path(__file__).parents[4] / "coordinator/ports/front/src/gateway_keys.txt").read_text()
+    text = (Path(__file__).parents[4] / "coordinator/ports/middleware/src/gateway_keys.txt").read_text()
     rules = [line for line in text.split("[unknown]")[0].splitlines() if re.match(r"[a-z][^=]*$", line)]
     missing = [key for key in map(bytes.decode, keys) if not any(fnmatchcase(key, rule) for rule in rules)]
     assert len(keys) > 100 and not missing, (len(keys), missing)

@@ -87,8 +87,8 @@ async fn statement_session_and_doctor_say_that_spark_is_too_old() -> Result<()> 
 async fn an_audit_log_that_cannot_be_written_stops_the_start_or_is_a_problem() -> Result<()> {
     let stub = StubSpark::start(Settings::default()).await?;
     let temporary = tempfile::tempdir()?;
-    let folder = temporary.path().join("logs");
-    let file = folder.join("audit.log");
+    let directory = temporary.path().join("logs");
+    let file = directory.join("audit.log");
     let setting = format!("libra.audit.file={}", file.display());
     let refused = libra(&["serve", "--check", "--set", &setting])
         .await?
@@ -101,17 +101,17 @@ async fn an_audit_log_that_cannot_be_written_stops_the_start_or_is_a_problem() -
         "{refused:#}"
     );
 
-    std::fs::create_dir(&folder)?;
+    std::fs::create_dir(&directory)?;
     let node = builder().start().await?;
     ensure!(!doctor(&node).await?.contains("audit"));
-    std::fs::rename(&folder, temporary.path().join("moved"))?;
+    std::fs::rename(&directory, temporary.path().join("moved"))?;
     let said = doctor(&node).await?;
     ensure!(said.contains("cannot write its audit log"), "{said}");
     node.api.get("/actuator/health").await?.expect(&[503])?;
     let metrics = scrape(&node.api).await?;
     ensure!(metrics.contains(r#"libra_health_up{component="audit"} 0"#));
 
-    std::fs::create_dir(&folder)?;
+    std::fs::create_dir(&directory)?;
     run_ok(&node.api, "default", &Submit::sql("SELECT 1")).await?;
     until("doctor to be content", TIME_LIMIT, || async {
         Ok(!doctor(&node).await?.contains("audit"))

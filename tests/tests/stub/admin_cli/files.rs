@@ -11,8 +11,8 @@ use crate::support::{Admin, Client, one_node, run_ok};
 async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()> {
     let (spark, old) = one_node(&[]).await?;
     run_ok(&old.api, "default", &Submit::sql("SELECT 1")).await?;
-    let (admin, folder) = (Admin::of(&old), tempfile::tempdir()?);
-    let file = folder.path().join("libra.backup").display().to_string();
+    let (admin, directory) = (Admin::of(&old), tempfile::tempdir()?);
+    let file = directory.path().join("libra.backup").display().to_string();
     admin.script("$ pools set kept --weight 7").await?;
     let made = admin.json(&format!("backup {file}")).await?;
     assert_eq!(
@@ -32,7 +32,7 @@ async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()>
         ))
         .await?;
     assert_eq!(
-        std::fs::read_dir(&folder)?.count(),
+        std::fs::read_dir(&directory)?.count(),
         1,
         "nothing is left beside it"
     );
@@ -76,7 +76,7 @@ async fn a_backup_restores_only_undamaged_and_into_a_new_cluster() -> Result<()>
 async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> Result<()> {
     const OLD: &str = "the-bootstrap-token-of-the-old-cluster";
     const NEW: &str = "the-bootstrap-token-of-the-new-cluster";
-    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let start = async |bootstrap_token: &str| {
         let node = Libra::on(stub.connection_string())
             .set("libra.security.authentication", "token")
@@ -92,7 +92,7 @@ async fn a_restored_cluster_takes_the_same_tokens_unless_they_are_left_out() -> 
     let revoked = create_token(&old, OLD, "eve", None).await?;
     let root = create_token(&old, OLD, "root --role admin", None).await?;
     let id = revoked.split('_').nth(1).context("a token without an id")?;
-    let [whole, bare] = ["whole", "bare"].map(|it| folder.path().join(it).display().to_string());
+    let [whole, bare] = ["whole", "bare"].map(|it| directory.path().join(it).display().to_string());
     Admin::with_token(&old, &root)
         .script(&format!(
             r#"$ tokens revoke {id} --yes

@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use crate::support::{Admin, scrape, until_logged};
 
 /// Starts a node whose pool `reports` has the group `bi`, and whose `spark-submit` fails.
-async fn start_node(spark: &str, folder: &Path) -> Result<Libra> {
-    let [submit, pools, jar] = ["bin/spark-submit", "pools.xml", "a.jar"].map(|it| folder.join(it));
-    fs::create_dir(folder.join("bin"))?;
+async fn start_node(spark: &str, directory: &Path) -> Result<Libra> {
+    let [submit, pools, jar] = ["bin/spark-submit", "pools.xml", "a.jar"].map(|it| directory.join(it));
+    fs::create_dir(directory.join("bin"))?;
     fs::write(
         &submit,
         "#!/bin/sh\necho 'Error: no login with password=hunter2' >&2\nexit 1",
@@ -27,17 +27,17 @@ async fn start_node(spark: &str, folder: &Path) -> Result<Libra> {
     fs::write(&jar, "")?;
     Libra::on(spark)
         .set("spark.launch.master", "local[1]")
-        .set("spark.launch.spark-home", folder.display())
+        .set("spark.launch.spark-home", directory.display())
         .set("spark.launch.jar", jar.display())
         .set("spark.catalog.metastore", "thrift://127.0.0.1:1")
-        .set("spark.catalog.warehouse", folder.display())
+        .set("spark.catalog.warehouse", directory.display())
         .set("spark.server-groups.bi.max", 1)
         .set(
             "spark.config.spark.scheduler.allocation.file",
             pools.display(),
         )
         .set("libra.mcp", "write")
-        .set("libra.audit.file", folder.join("audit").display())
+        .set("libra.audit.file", directory.join("audit").display())
         .start()
         .await
 }
@@ -55,8 +55,8 @@ async fn says(node: &Libra, line: &str, code: i32, part: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<()> {
-    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
-    let node = start_node(stub.connection_string(), folder.path()).await?;
+    let (stub, directory) = (stub().await?, tempfile::tempdir()?);
+    let node = start_node(stub.connection_string(), directory.path()).await?;
     for (line, code, part) in [
         ("set etl --max 2 --config spark.a=x=y", 0, "was created"),
         ("set etl --config spark.password=hunter2", 0, "(redacted)"),
@@ -91,8 +91,8 @@ async fn commands_change_only_what_they_name_and_say_what_they_did() -> Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<()> {
     const WHY: &str = "no login";
-    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
-    let node = start_node(stub.connection_string(), folder.path()).await?;
+    let (stub, directory) = (stub().await?, tempfile::tempdir()?);
+    let node = start_node(stub.connection_string(), directory.path()).await?;
     let said = Admin::of(&node).text("doctor").await?;
     ensure!(said.contains("servers ok"), "{said}");
 
@@ -112,7 +112,7 @@ async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<
     }
 
     says(&node, "server-groups set bi --max 3", 0, "is set").await?;
-    let audit = || fs::read_to_string(folder.path().join("audit"));
+    let audit = || fs::read_to_string(directory.path().join("audit"));
     until("the audit to have the command", TIME_LIMIT, || async {
         Ok(audit()?.contains("max 3"))
     })
@@ -134,8 +134,8 @@ async fn operators_learn_why_a_start_has_failed_but_not_its_secrets() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_equal_write_of_an_agent_is_a_retry_only_in_the_same_group() -> Result<()> {
-    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
-    let node = start_node(stub.connection_string(), folder.path()).await?;
+    let (stub, directory) = (stub().await?, tempfile::tempdir()?);
+    let node = start_node(stub.connection_string(), directory.path()).await?;
     let params = json!({"name": "execute", "arguments": {"sql": "/* stub: writes=1 */ INSERT INTO t VALUES (1)"}});
     let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
     for (pool, job) in [
@@ -159,14 +159,14 @@ async fn an_equal_write_of_an_agent_is_a_retry_only_in_the_same_group() -> Resul
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_of_another_session_mode_is_refused_by_exclusive_servers() -> Result<()> {
-    let (spark, folder) = (stub().await?, tempfile::tempdir()?);
-    let file = folder.path().join("isolated.backup").display().to_string();
+    let (spark, directory) = (stub().await?, tempfile::tempdir()?);
+    let file = directory.path().join("isolated.backup").display().to_string();
     let old = Libra::on(spark.connection_string())
         .set("libra.session.mode", "ISOLATED")
         .start()
         .await?;
     says(&old, &format!("backup {file}"), 0, "isolated.backup").await?;
-    let new = start_node(spark.connection_string(), folder.path()).await?;
+    let new = start_node(spark.connection_string(), directory.path()).await?;
     let exclusive = "server-groups set default --source launcher --sharing server-per-user";
     says(&new, exclusive, 0, "default").await?;
     says(

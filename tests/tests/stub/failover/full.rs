@@ -11,16 +11,16 @@ use super::{
     until_succeeded,
 };
 
-/// A folder in which not even root can create files.
-const UNWRITABLE_FOLDER: &str = "/sys/kernel";
+/// A directory in which not even root can create files.
+const UNWRITABLE_DIRECTORY: &str = "/sys/kernel";
 
-/// Makes these nodes fail to store the result of the next statement, in every epoch: its folder becomes a link
-/// to [`UNWRITABLE_FOLDER`]. No other client may submit meanwhile.
+/// Makes these nodes fail to store the result of the next statement, in every epoch: its directory becomes a link
+/// to [`UNWRITABLE_DIRECTORY`]. No other client may submit meanwhile.
 async fn refuse_next_result(cluster: &Cluster, nodes: &[u64]) -> Result<()> {
     for node in nodes {
-        let folder = folder_of_next_result(cluster, *node).await?.0;
-        std::fs::remove_dir(&folder)?;
-        symlink(UNWRITABLE_FOLDER, folder)?;
+        let directory = directory_of_next_result(cluster, *node).await?.0;
+        std::fs::remove_dir(&directory)?;
+        symlink(UNWRITABLE_DIRECTORY, directory)?;
     }
     Ok(())
 }
@@ -28,13 +28,13 @@ async fn refuse_next_result(cluster: &Cluster, nodes: &[u64]) -> Result<()> {
 /// Simulates a full disk for the result of the next statement, in this epoch only: the node can open the file,
 /// but not write to it.
 async fn fill_disk_for_next_result(cluster: &Cluster, node: u64, epoch: u64) -> Result<()> {
-    let (folder, job) = folder_of_next_result(cluster, node).await?;
+    let (directory, job) = directory_of_next_result(cluster, node).await?;
     let name = format!("job-{job}-epoch-{epoch}.result");
-    Ok(symlink("/dev/full", folder.join(name))?)
+    Ok(symlink("/dev/full", directory.join(name))?)
 }
 
-/// Folder in which a node will store the result of the next statement, and the number of that statement.
-async fn folder_of_next_result(cluster: &Cluster, node: u64) -> Result<(PathBuf, u64)> {
+/// Directory in which a node will store the result of the next statement, and the number of that statement.
+async fn directory_of_next_result(cluster: &Cluster, node: u64) -> Result<(PathBuf, u64)> {
     let newest = cluster.any()?.statements("limit=1").await?;
     let newest = newest.statements.first().context("no statement yet")?;
     let number = newest.job_id.strip_prefix("job-").context("a job's id")?;

@@ -95,9 +95,9 @@ async fn only_orphaned_result_files_are_deleted() -> Result<()> {
     libra.kill()?;
     let all = files(&libra.data_dir().join("results"));
     let file = all.first().context("no result file")?;
-    let folder = file.parent().context("no folder")?;
-    let orphan = folder.join("job-257-epoch-1.result");
-    let foreign = folder.join("notes.txt");
+    let directory = file.parent().context("no directory")?;
+    let orphan = directory.join("job-257-epoch-1.result");
+    let foreign = directory.join("notes.txt");
     std::fs::copy(file, &orphan)?;
     std::fs::write(&foreign, "kept")?;
 

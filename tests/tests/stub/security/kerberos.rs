@@ -494,18 +494,18 @@ async fn each_mistake_names_its_cure_and_a_new_key_needs_no_restart() -> Result<
 
 #[tokio::test]
 async fn only_a_node_with_kerberos_needs_the_library_and_a_keytab() -> Result<()> {
-    let (stub, kdc, folder) = (stub().await?, Kdc::start().await?, tempfile::tempdir()?);
+    let (stub, kdc, directory) = (stub().await?, Kdc::start().await?, tempfile::tempdir()?);
     // The loader takes this empty file in place of the system's library.
-    fs::write(folder.path().join("libgssapi_krb5.so.2"), "")?;
+    fs::write(directory.path().join("libgssapi_krb5.so.2"), "")?;
     let without_library =
-        |it: LibraBuilder| it.env("LD_LIBRARY_PATH", &folder.path().display().to_string());
+        |it: LibraBuilder| it.env("LD_LIBRARY_PATH", &directory.path().display().to_string());
     for (node, cure) in [
         (
             without_library(node_on(&stub, &kdc, &kdc.keytab(&SERVICES)?)),
             "install MIT Kerberos",
         ),
         (
-            node_on(&stub, &kdc, &folder.path().join("missing")),
+            node_on(&stub, &kdc, &directory.path().join("missing")),
             "a keytab that the node's user may read",
         ),
     ] {

@@ -298,7 +298,7 @@ async fn names_and_groups_mean_what_the_directory_means() -> Result<()> {
         .answers(&format!("POST rights {grant}"), 201, "carol.smith")
         .await?;
     admin.json("PUT groups/own/members/Carol.Smith").await?;
-    // Neither a second `cn` nor a group in another folder makes her an administrator.
+    // Neither a second `cn` nor a group in another directory makes her an administrator.
     let shown = carol.get("me").await?;
     ensure!(
         shown["groups"] == json!(["chess", "own"]) && shown["roles"] == json!(["user"]),

@@ -45,7 +45,7 @@ fn check_no_leader_alert(metrics: &str, fires: bool) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result<()> {
-    let (stub, folder) = (stub().await?, tempfile::tempdir()?);
+    let (stub, directory) = (stub().await?, tempfile::tempdir()?);
     let mut cluster = guarded_cluster(&stub).start().await?;
     let first = cluster.node(1)?;
     let viewer = token(first, "prometheus --role viewer").await?;
@@ -53,12 +53,12 @@ async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result
         token(first, "bob").await?,
         token(first, "eve --role viewer").await?,
     );
-    let (id, folder) = (id_of(&revoked), folder.path().display());
+    let (id, directory) = (id_of(&revoked), directory.path().display());
     let admin = Admin::with_token(first, BOOTSTRAP);
     admin
         .script(&format!(
             "$ tokens revoke {id} --yes
-             $ backup {folder}/backup"
+             $ backup {directory}/backup"
         ))
         .await?;
 
@@ -112,7 +112,7 @@ async fn doctor_names_two_dead_nodes_and_the_alert_fires_in_promtool() -> Result
     cluster.start_all()?;
     cluster.wait_ready().await?;
     Admin::with_token(cluster.node(survivor)?, BOOTSTRAP)
-        .script(&format!("$ restore {folder}/backup --yes"))
+        .script(&format!("$ restore {directory}/backup --yes"))
         .await?;
     check_no_leader_alert(&scrape().await?, false)
 }

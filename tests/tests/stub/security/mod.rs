@@ -200,7 +200,7 @@ async fn a_cluster_begins_with_one_token_and_a_revoked_one_opens_no_node() -> Re
     .await
 }
 
-/// Checks that only the user who runs the node can open the folder, and everything in it.
+/// Checks that only the user who runs the node can open the directory, and everything in it.
 fn ensure_private(path: &Path) -> Result<()> {
     let found = fs::symlink_metadata(path)?;
     let mode = found.permissions().mode() & 0o777;

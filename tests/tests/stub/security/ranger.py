@@ -1,6 +1,6 @@
-"""A stand-in for the downloads of Ranger Admin, over HTTPS: ranger.py PORT CERTIFICATE KEY FOLDER
+"""A stand-in for the downloads of Ranger Admin, over HTTPS: ranger.py PORT CERTIFICATE KEY DIRECTORY
 
-It answers with the files `policies`, `roles` and `tags` of the folder. Like Ranger, it says "not modified" if the caller has
+It answers with the files `policies`, `roles` and `tags` of the directory. Like Ranger, it says "not modified" if the caller has
 that version, or if there is no such file. Each request adds a line to the file `requests`.
 """
 
@@ -12,7 +12,7 @@ import ssl
 import sys
 import urllib.parse
 
-PORT, CERTIFICATE, KEY, FOLDER = sys.argv[1:]
+PORT, CERTIFICATE, KEY, DIRECTORY = sys.argv[1:]
 LOGIN = "Basic " + base64.b64encode(b"libra:secret-of-ranger").decode()
 DOWNLOADS = {
     "/service/plugins/secure/policies/download/hive": ("policies", "lastKnownVersion"),
@@ -28,10 +28,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.send_error(401 if url.path in DOWNLOADS else 404)
         name, parameter = DOWNLOADS[url.path]
         known = urllib.parse.parse_qs(url.query)[parameter][0]
-        file = pathlib.Path(FOLDER, name)
+        file = pathlib.Path(DIRECTORY, name)
         body = file.read_bytes() if file.exists() else b""
         is_new = body and not re.search(rf'Version":{known}\b', body.decode())
-        with open(pathlib.Path(FOLDER, "requests"), "a", encoding="utf-8") as requests:
+        with open(pathlib.Path(DIRECTORY, "requests"), "a", encoding="utf-8") as requests:
             print(name, known, file=requests)
         self.send_response(200 if is_new else 304)
         self.send_header("Content-Length", str(len(body) if is_new else 0))

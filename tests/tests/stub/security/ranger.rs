@@ -24,7 +24,7 @@ const PASSWORD: &str = "secret-of-ranger";
 struct Ranger {
     port: u16,
     certificates: Certificates,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Ranger {
@@ -32,7 +32,7 @@ impl Ranger {
         Ok(Self {
             port: free_port()?,
             certificates: Certificates::new(&[]).await?,
-            folder: TempDir::new()?,
+            directory: TempDir::new()?,
         })
     }
 
@@ -41,7 +41,7 @@ impl Ranger {
         let mut command = Command::new(python);
         command.arg(SCRIPT).arg(self.port.to_string());
         command.args(["node-1", "node-1-key"].map(|it| self.certificates.file(it)));
-        Ok(command.arg(self.folder.path()).kill_on_drop(true).spawn()?)
+        Ok(command.arg(self.directory.path()).kill_on_drop(true).spawn()?)
     }
 
     /// Starts a cluster in which these nodes have Ranger.
@@ -73,14 +73,14 @@ impl Ranger {
 
     /// Replaces a response in one step, and returns its text.
     fn put(&self, name: &str, response: impl ToString) -> Result<String> {
-        let (next, text) = (self.folder.path().join("next"), response.to_string());
+        let (next, text) = (self.directory.path().join("next"), response.to_string());
         fs::write(&next, &text)?;
-        fs::rename(next, self.folder.path().join(name))?;
+        fs::rename(next, self.directory.path().join(name))?;
         Ok(text)
     }
 
     fn count(&self, request: &str) -> Result<usize> {
-        let requests = fs::read_to_string(self.folder.path().join("requests"))?;
+        let requests = fs::read_to_string(self.directory.path().join("requests"))?;
         Ok(requests.lines().filter(|it| *it == request).count())
     }
 }

@@ -1,4 +1,4 @@
-"""Measures for `libra-bench agents`: `agents.py TPCH_FOLDER`. Prints each duration as a line of JSON."""
+"""Measures for `libra-bench agents`: `agents.py TPCH_DIRECTORY`. Prints each duration as a line of JSON."""
 
 import json
 import random

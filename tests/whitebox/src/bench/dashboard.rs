@@ -38,14 +38,14 @@ struct Answer {
 pub(super) struct Dashboard {
     pub(super) site: Site,
     pub(super) queries: Vec<String>,
-    folder: String,
+    directory: String,
 }
 
 impl Dashboard {
-    /// Starts a site with the tables of the folder that `tests/tpch.sh` prints.
-    pub(super) async fn start(folder: &str) -> Result<Self> {
+    /// Starts a site with the tables of the directory that `tests/tpch.sh` prints.
+    pub(super) async fn start(directory: &str) -> Result<Self> {
         let read = |number| {
-            Ok(fs::read_to_string(format!("{folder}/q{number}.sql"))?
+            Ok(fs::read_to_string(format!("{directory}/q{number}.sql"))?
                 .trim()
                 .trim_end_matches(';')
                 .to_owned())
@@ -53,7 +53,7 @@ impl Dashboard {
         let this = Self {
             queries: (1..=12).map(read).collect::<Result<_>>()?,
             site: Site::start(false, None, "").await?,
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
         };
         for sql in this.creations() {
             this.run(0, "admin", &sql).await?;
@@ -74,7 +74,7 @@ impl Dashboard {
         let tables = TABLES.map(|it| {
             format!(
                 "CREATE TABLE {it} USING parquet AS SELECT * FROM parquet.`{}/{it}.parquet`",
-                self.folder
+                self.directory
             )
         });
         [format!("CREATE SCHEMA {SCHEMA}"), format!("USE {SCHEMA}")]
@@ -179,7 +179,7 @@ impl Dashboard {
             &format!("jdbc:hive2://127.0.0.1:{address}"),
             USERS[0],
             self.token(USERS[0]),
-            &self.folder,
+            &self.directory,
         ]);
         java.args(numbers.map(|it| it.to_string())).args(first);
         let output = output_of(java).await?;

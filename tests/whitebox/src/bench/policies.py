@@ -1,4 +1,4 @@
-"""Measures for `libra-bench policies`. After the arguments of `libra_kit.users`: the folder of TPC-H, and a file for the durations."""
+"""Measures for `libra-bench policies`. After the arguments of `libra_kit.users`: the directory of TPC-H, and a file for the durations."""
 
 import json
 import sys

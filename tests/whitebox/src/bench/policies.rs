@@ -14,7 +14,7 @@ const OTHER_TABLE: [&str; 2] = ["policies elsewhere", "no policies"];
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = "Needs LIBRA_TEST_CLIENTS and SPARK_HOME, which `tests/run` sets.")]
 pub struct Options {
-    /// The tables and queries of TPC-H: the folder that `tests/tpch.sh` prints.
+    /// The tables and queries of TPC-H: the directory that `tests/tpch.sh` prints.
     #[arg(long)]
     pub tpch: String,
 }

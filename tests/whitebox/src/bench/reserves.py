@@ -1,4 +1,4 @@
-"""Measures for `libra-bench reserves`: `reserves.py TPCH_FOLDER`. Prints each duration as a line of JSON."""
+"""Measures for `libra-bench reserves`: `reserves.py TPCH_DIRECTORY`. Prints each duration as a line of JSON."""
 
 import itertools
 import sys

@@ -25,7 +25,7 @@ pub struct Options {
     /// Uses Spark Standalone with two executors in place of `local`.
     #[arg(long)]
     pub standalone: bool,
-    /// The tables and queries of TPC-H: the folder that `tests/tpch.sh` prints.
+    /// The tables and queries of TPC-H: the directory that `tests/tpch.sh` prints.
     #[arg(long)]
     pub tpch: String,
 }

@@ -23,7 +23,7 @@ const OFF: &str = "shortcuts off";
     after_long_help = "Needs LIBRA_TEST_CLIENTS and SPARK_HOME, which `tests/run` sets, and Maven."
 )]
 pub struct Options {
-    /// The tables and queries of TPC-H: the folder that `tests/tpch.sh` prints.
+    /// The tables and queries of TPC-H: the directory that `tests/tpch.sh` prints.
     #[arg(long)]
     pub tpch: String,
     /// Runs only these parts.

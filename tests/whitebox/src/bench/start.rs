@@ -30,7 +30,7 @@ pub struct Options {
     /// How often each kind of server starts.
     #[arg(long, default_value_t = 3)]
     pub turns: usize,
-    /// Keeps the archive in this folder for the next run [default: a temporary folder]
+    /// Keeps the archive in this directory for the next run [default: a temporary directory]
     #[arg(long)]
     pub cache: Option<PathBuf>,
 }
@@ -41,11 +41,11 @@ pub struct Options {
 /// If the archive cannot be made, a server does not start, or a statement fails.
 pub async fn run(options: &Options) -> Result<Report> {
     let mut report = Report::begin("start")?;
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     // The archive's Java knows the plug-in by this name.
-    let plugin = folder.path().join("libra-spark.jar");
-    std::fs::copy(build_plugin(folder.path())?, &plugin)?;
-    let java = make_archive(&plugin, options.cache.as_deref().unwrap_or(folder.path()))?;
+    let plugin = directory.path().join("libra-spark.jar");
+    std::fs::copy(build_plugin(directory.path())?, &plugin)?;
+    let java = make_archive(&plugin, options.cache.as_deref().unwrap_or(directory.path()))?;
     let metastore = Metastore::start().await?;
     let builder = |side| {
         let spark = metastore
@@ -147,13 +147,13 @@ async fn execute(session: &SparkSession, sql: &str) -> Result<()> {
 }
 
 /// Returns the `JAVA_HOME` that uses the archive.
-fn make_archive(plugin: &Path, folder: &Path) -> Result<PathBuf> {
+fn make_archive(plugin: &Path, directory: &Path) -> Result<PathBuf> {
     let script = include_str!("../../../../deploy/spark/class_archive.py");
     let spark = std::env::var_os("SPARK_HOME").context("SPARK_HOME is not set")?;
     let output = Command::new("python3")
         .args(["-c", script])
         .arg(spark)
-        .args([plugin, folder])
+        .args([plugin, directory])
         .output()?;
     ensure!(
         output.status.success(),

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use libra_actors::spark::ServerAddress;
 use libra_config::{self as config, Config, LoadOptions, Remote, read_allocations};
 use libra_coordinator::fuzz;
-use libra_front::kerberos::{Protection, negotiate_token, ticket_cookie};
+use libra_middleware::kerberos::{Protection, negotiate_token, ticket_cookie};
 use libra_identity::kerberos::{cookie::Signer, keytab, names::user_of};
 use libra_proto::registry::{Command, SnapshotRecord};
 use libra_proto::types::{JobId, SessionId, UserName};
@@ -147,7 +147,7 @@ fn fuzz_settings(bytes: &[u8]) {
     format_error(Config::load(LoadOptions {
         set: set.into_iter().map(str::to_owned).collect(),
         env: env.map(|(k, v)| (k.to_owned(), v.to_owned())).collect(),
-        folder: PathBuf::from("/nowhere"),
+        directory: PathBuf::from("/nowhere"),
         defaults: Vec::new(),
         ..LoadOptions::default()
     }));

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream;
 use hyper_util::rt::TokioIo;
-use libra_front::tls::Connections;
+use libra_middleware::tls::Connections;
 use libra_service::PortState;
 use libra_tests::stub::net::Listener;
 use tonic::transport::{Channel, Endpoint, Uri};

@@ -71,7 +71,7 @@ fn config(world: &World, id: u64, setup: Setup) -> Result<Config, Box<dyn std::e
     set.extend(setup.settings.iter().map(ToString::to_string));
     let options = LoadOptions {
         set,
-        folder: world.data_dir(id),
+        directory: world.data_dir(id),
         defaults: Vec::new(),
         ..LoadOptions::default()
     };

@@ -51,7 +51,7 @@ where
     let Some(seed) = number(SEED) else {
         return play_seeds(test, 0..number(SEEDS).unwrap_or(seeds));
     };
-    // Create the folder before the seed is set: a retry after a name conflict would use another
+    // Create the directory before the seed is set: a retry after a name conflict would use another
     // random number.
     let dir = tempfile::tempdir()?;
     // Use a new thread, whose hash maps have not used any random numbers yet.

@@ -106,9 +106,9 @@ pub(super) const ROWS: &[Row] = &[
         &[(Servers, Warning, None, "etl@ann would lose its cached data")],
     ),
     (
-        "the servers have no shared folder",
-        |facts| add_group(facts, &[]).lacks_shared_folder = true,
-        &[(Servers, Warning, None, "no shared folder")],
+        "the servers have no shared directory",
+        |facts| add_group(facts, &[]).lacks_shared_directory = true,
+        &[(Servers, Warning, None, "no shared directory")],
     ),
     (
         "the servers forget operation ids",

@@ -17,7 +17,7 @@ pub(super) fn section(visit: &Visit, locks: &[TableLock]) -> Markup {
             h2 { "Table locks" }
             @if locks.is_empty() { p.muted { "No table is locked." } } @else {
                 table.stacked {
-                    (head(&[("Table or folder", ""), ("State", ""), ("Since", ""), ("Statement", ""), ("Owner", "")]))
+                    (head(&[("Table or directory", ""), ("State", ""), ("Since", ""), ("Statement", ""), ("Owner", "")]))
                     tbody { @for lock in locks { (row(lock, visit.is_admin())) } }
                 }
             }

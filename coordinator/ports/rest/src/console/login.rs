@@ -12,7 +12,7 @@ use axum::routing::{get, post};
 use axum::{Form, Router};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri, header};
-use libra_front::kerberos::add_challenge;
+use libra_middleware::kerberos::add_challenge;
 use libra_proto::types::UserName;
 use libra_service::{
     AuthorizationResponse, ErrorCode, LOGIN_NAME, ServiceError, password_as_token, random_secret,
@@ -196,10 +196,10 @@ async fn log_in_with_ticket(
 ) -> Result<Response, Problem> {
     let (next, origin) = (NextPage::of(&parts.uri)?, check_origin(&parts)?);
     let leader_wait = api.services().core.options().leader_wait;
-    let Some(ticket) = api.front().check_ticket(&parts.headers, leader_wait).await else {
+    let Some(ticket) = api.middleware().check_ticket(&parts.headers, leader_wait).await else {
         let error = ServiceError::new(ErrorCode::Unauthenticated, "there is no ticket");
         let mut challenge = login_page(&api, &next, Some(&error));
-        if api.front().accepts_tickets() {
+        if api.middleware().accepts_tickets() {
             add_challenge(&mut challenge);
         }
         return Ok(challenge);
@@ -341,7 +341,7 @@ fn login_page(api: &Api, next: &NextPage, error: Option<&ServiceError>) -> Respo
                 button { "Log in with single sign-on" }
             }
         }
-        @if api.front().accepts_tickets() {
+        @if api.middleware().accepts_tickets() {
             form method="post" action=(next.after("/login/kerberos")) {
                 button { "Log in with Kerberos" }
             }

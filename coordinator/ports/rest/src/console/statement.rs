@@ -479,9 +479,9 @@ pub(super) async fn xlsx(
         );
         return Err(ServiceError::new(ErrorCode::NotAcceptable, message).into());
     }
-    let folder = api.services().core.options().config.node.data_dir.clone();
+    let directory = api.services().core.options().config.node.data_dir.clone();
     // The file is written only after the download has been admitted as one of the caller's streams.
-    let file = async move { reader.workbook(folder).await };
+    let file = async move { reader.workbook(directory).await };
     let bytes = stream::once(file)
         .map_err(move |error| unreadable(job, error))
         .map_ok(|file| {

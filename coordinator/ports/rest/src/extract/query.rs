@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use http::Uri;
 use libra_api::BatchState;
-use libra_front::DO_AS;
+use libra_middleware::DO_AS;
 use libra_proto::types::{PoolName, UserName};
 use libra_service::{Allowed, BatchFilter, FieldError, ServiceError, StatementFilter};
 use libra_storage::history::CONDITIONS;

@@ -12,8 +12,8 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use hyper::body::{Body as _, Frame, SizeHint};
-use libra_front::tls::Peer;
-use libra_front::{Access, ForeignUsers, named_user};
+use libra_middleware::tls::Peer;
+use libra_middleware::{Access, ForeignUsers, named_user};
 use libra_proto::types::{BatchId, JobId, UserName};
 use libra_service::{Credentials, Purpose, ServiceError, bearer_token};
 
@@ -114,7 +114,7 @@ impl RequestCredentials {
         let operation = self.operation.as_str();
         if let Some(problem) = &self.foreign_page {
             let error = problem.error().clone();
-            return api.front().no_access(operation, self.peer.address, error);
+            return api.middleware().no_access(operation, self.peer.address, error);
         }
         let certificate = authorization.is_none().then(|| self.peer.user());
         let credentials = Credentials {
@@ -122,7 +122,7 @@ impl RequestCredentials {
             certificate: certificate.flatten(),
             resource: self.resource.as_deref(),
         };
-        api.front()
+        api.middleware()
             .access_for(self.purpose, operation, &self.peer, credentials)
             .await
     }
@@ -130,7 +130,7 @@ impl RequestCredentials {
     /// Records a refused login in the audit log.
     pub(crate) fn record_refusal(&self, api: &Api, error: &ServiceError) {
         let (operation, address) = (&*self.operation, self.peer.address);
-        let access = api.front().no_access(operation, address, error.clone());
+        let access = api.middleware().no_access(operation, address, error.clone());
         access.record_error(error);
     }
 }
@@ -142,14 +142,14 @@ pub(crate) async fn negotiate<F: Future<Output = Response>>(
     next: impl FnOnce(Request) -> F,
 ) -> Response {
     let path = request.uri().path();
-    let is_for_programs = api.front().accepts_tickets()
+    let is_for_programs = api.middleware().accepts_tickets()
         && ["/api/", "/actuator/", "/mcp"]
             .iter()
             .any(|it| path.starts_with(it))
         && browser::cookie(request.headers(), browser::TOKEN, false).is_none();
     if is_for_programs {
         let leader_wait = api.services().core.options().leader_wait;
-        Box::pin(api.front().negotiate(request, leader_wait, next)).await
+        Box::pin(api.middleware().negotiate(request, leader_wait, next)).await
     } else {
         next(request).await
     }

@@ -1,4 +1,4 @@
-//! Refuses requests from the pages of other web sites. See [`libra_front::Front::check_page`].
+//! Refuses requests from the pages of other web sites. See [`libra_middleware::Middleware::check_page`].
 
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
@@ -11,7 +11,7 @@ pub(crate) async fn foreign_pages<F: Future<Output = Response>>(
     request: Request,
     next: impl FnOnce(Request) -> F,
 ) -> Response {
-    match api.front().check_page(&request) {
+    match api.middleware().check_page(&request) {
         Ok(()) => next(request).await,
         Err(error) => Problem::from(error).into_response(),
     }

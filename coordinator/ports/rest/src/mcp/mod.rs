@@ -30,7 +30,7 @@ use futures::{Stream, StreamExt as _, stream};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use libra_config::McpMode;
-use libra_front::{Access, POOL, parse_header, statement_tags, wants_reuse};
+use libra_middleware::{Access, POOL, parse_header, statement_tags, wants_reuse};
 use libra_service::{Agent, Caller, ErrorCode, Limit, PoolName, ServiceError};
 use tokio::time::{Instant, sleep};
 

@@ -6,7 +6,7 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderValue, header};
 use libra_config::{Authentication, McpMode, Port};
-use libra_front::tls::Peer;
+use libra_middleware::tls::Peer;
 use libra_service::{ErrorCode, ServiceError};
 use serde_json::{Value, json};
 

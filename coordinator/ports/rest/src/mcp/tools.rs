@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use libra_front::Access;
+use libra_middleware::Access;
 use libra_proto::sql::is_query;
 use libra_proto::types::JobId;
 use libra_service::clock::now_ms;

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use http::header;
 use http::request::Parts;
 use libra_api::{LoginToken, Me, Timestamp};
-use libra_front::tls::Peer;
+use libra_middleware::tls::Peer;
 use libra_service::{ErrorCode, Role};
 
 use super::NoQuery;

@@ -10,7 +10,7 @@ pub(crate) const GRPC_ONLY: [(&str, &str); 5] = [
     ("Server", "location"),
     ("ServerGroup", "forgetsOperations"),
     ("ServerGroup", "lacksSharedCatalog"),
-    ("ServerGroup", "lacksSharedFolder"),
+    ("ServerGroup", "lacksSharedDirectory"),
     ("UserChange", "stopped"),
 ];
 

@@ -24,7 +24,7 @@ const MAX_WARNING_CHARS: usize = 1_000;
         ("user" = Option<String>, Query, example = "bob", description =
             "Only this user's rights, including rights granted to the user's groups or to everyone"),
         ("object" = Option<String>, Query, example = "spark_catalog.sales.orders", description =
-            "Only the rights on this object, including rights on its parent schema, catalog or folder"),
+            "Only the rights on this object, including rights on its parent schema, catalog or directory"),
         ("missing" = Option<bool>, Query, description =
             "List the rights that statements needed and that are still not granted. Libra records them while `rights` \
              is `report` or `on`"),

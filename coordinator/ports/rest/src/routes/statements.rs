@@ -120,7 +120,7 @@ fn submission(
             reuse: body
                 .value
                 .reuse
-                .or(libra_front::wants_reuse(head.headers())?),
+                .or(libra_middleware::wants_reuse(head.headers())?),
             ..body.value
         },
         idempotency_key,

@@ -141,7 +141,7 @@ def attack_9_cancel_then_death(loss, format, fate):
 @attack("two kills")
 def attack_10_the_write_kills_each_server(loss):
     writes = [new_write(loss.user, "parquet").run_to(DATA_FILE) for _ in range(2)]
-    # Only a second attempt creates a job's folder from now on.
+    # Only a second attempt creates a job's directory from now on.
     again = [Hold(it.table, "PUT /_temporary/ !attempt_ !task_", DATA_FILE) for it in writes]
     yield LOST
     until("a second attempt", lambda: any(it.is_reached() for it in again))

@@ -147,8 +147,8 @@ fn matches(request: &str, pattern: &str) -> bool {
 
 impl Scenario for LostWrites {
     async fn run(&self, options: &Options, report: &mut Report) -> Result<()> {
-        let folder = tempfile::tempdir()?;
-        let fence = folder.path().join("fence");
+        let directory = tempfile::tempdir()?;
+        let fence = directory.path().join("fence");
         fs::write(&fence, FENCE_COMMAND)?;
         fs::set_permissions(&fence, Permissions::from_mode(0o700))?;
         let settings = [
@@ -170,7 +170,7 @@ impl Scenario for LostWrites {
         });
         let mut command = pyspark()?;
         command.arg(SCRIPT).arg(setup.to_string());
-        let logs = options.report.as_deref().unwrap_or(folder.path());
+        let logs = options.report.as_deref().unwrap_or(directory.path());
         fs::create_dir_all(logs)?;
         let mut script = GroupProcess::start("main.py", command, &logs.join("lost-writes.log"))?;
         let mut controls = Controls {

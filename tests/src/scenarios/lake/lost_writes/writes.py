@@ -130,7 +130,7 @@ def query(marker, id="id"):
 
 
 class Table:
-    """A table that does not exist yet, or files below the folder `parent`. `rows` is the expected count for each marker."""
+    """A table that does not exist yet, or files below the directory `parent`. `rows` is the expected count for each marker."""
 
     def __init__(self, format, parent=None):
         self.id, self.format, self.rows = new_name(), format, {}

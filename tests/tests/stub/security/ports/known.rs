@@ -72,9 +72,9 @@ fn literal(path: &str) -> Result<String> {
     anyhow::bail!("no constant {path}")
 }
 
-fn source_texts(folder: &Path) -> Result<Vec<String>> {
+fn source_texts(directory: &Path) -> Result<Vec<String>> {
     let mut texts = Vec::new();
-    for entry in std::fs::read_dir(folder)? {
+    for entry in std::fs::read_dir(directory)? {
         let path = entry?.path();
         if path.is_dir() {
             texts.extend(source_texts(&path)?);

@@ -86,7 +86,7 @@ pub(super) async fn measure(options: &Options, report: &mut Report) -> Result<()
 fn sizes(cluster: &Cluster, report: &mut Report) -> Result<()> {
     for id in cluster.ids() {
         let data = cluster.node(id)?.data_dir();
-        let of = |folder: &str| bytes_below(&data.join(folder));
+        let of = |directory: &str| bytes_below(&data.join(directory));
         for (measure, bytes) in [
             (LOG, of("raft/log")),
             (SNAPSHOTS, of("raft/snapshots")),

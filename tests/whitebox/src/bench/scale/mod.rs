@@ -63,7 +63,7 @@ pub struct Options {
     /// Seconds of each of the five turns of the throughput, on each side.
     #[arg(long, default_value = "4", value_parser = seconds)]
     pub span: Duration,
-    /// Keeps the generated histories in this folder, or takes them from there. They are good for three days.
+    /// Keeps the generated histories in this directory, or takes them from there. They are good for three days.
     #[arg(long)]
     pub histories: Option<PathBuf>,
 }
@@ -74,10 +74,10 @@ pub struct Options {
 /// If a process does not start, a request fails, or a statement ran twice.
 pub async fn run(options: &Options) -> Result<Report> {
     let (mut report, scratch) = (Report::begin("scale")?, tempfile::tempdir()?);
-    let folder = options.histories.as_deref().unwrap_or(scratch.path());
+    let directory = options.histories.as_deref().unwrap_or(scratch.path());
     let sizes = [(1, options.statements), (3, options.cluster_statements)];
     for (nodes, statements) in sizes.into_iter().filter(|(_, statements)| *statements > 0) {
-        let history = folder.join(format!("history-{statements}.sqlite"));
+        let history = directory.join(format!("history-{statements}.sqlite"));
         if !history.exists() {
             past::write_history(&history, statements).await?;
         }

@@ -96,7 +96,7 @@ public final class BatchDriver {
   /** The exit code of a program that was ended by SIGTERM. */
   private static final int STOPPED = 128 + 15;
 
-  private final Path folder = Path.of("").toAbsolutePath();
+  private final Path directory = Path.of("").toAbsolutePath();
   private final String path;
   private final String name;
   private final CoordinatorClient coordinators;
@@ -116,15 +116,15 @@ public final class BatchDriver {
         isReplacement
             ? BatchWatchdog.noOp()
             : BatchWatchdog.start(
-                folder, plugin() + ":" + sparkHome() + "/jars/*", BatchDriver.class, next);
+                directory, plugin() + ":" + sparkHome() + "/jars/*", BatchDriver.class, next);
     coordinators = CoordinatorClient.ofDriver(addresses);
-    log = new BatchLog(BatchProgram.logFile(folder), path, coordinators);
+    log = new BatchLog(BatchProgram.logFile(directory), path, coordinators);
   }
 
   public static void main(String[] args) throws Exception {
     boolean isReplacement = args.length > 2;
     BatchDriver driver = new BatchDriver(args[0], args[1], isReplacement ? args[2] : null);
-    driver.program = BatchProgram.startedByEarlierDriver(driver.folder);
+    driver.program = BatchProgram.startedByEarlierDriver(driver.directory);
     Threads.startDaemon("libra-parent", driver::endWithParent);
     // A driver that replaces a killed one waits longer for permission. The program may already be
     // running, and no other process can report its result.
@@ -161,7 +161,7 @@ public final class BatchDriver {
     try {
       if (HadoopLogin.USER != null) {
         // A program that runs already has tokens, and its end must not wait for new ones.
-        new TokenRenewal(coordinators, path, name, file -> BatchProgram.writeTokens(folder, file))
+        new TokenRenewal(coordinators, path, name, file -> BatchProgram.writeTokens(directory, file))
             .start(() -> isStopped || program != null);
       }
       if (program == null) {
@@ -211,7 +211,7 @@ public final class BatchDriver {
    */
   private void leave() {
     watchdog.stop();
-    BatchProgram.deleteFiles(folder);
+    BatchProgram.deleteFiles(directory);
   }
 
   /** Downloads the batch's files and starts the program, unless the batch is cancelled first. */
@@ -220,20 +220,20 @@ public final class BatchDriver {
       throw new IOException("the coordinator has sent no command");
     }
     SparkVersion.checkCompatible();
-    Path work = BatchProgram.createEmptyWorkFolder(folder);
+    Path work = BatchProgram.createEmptyWorkDirectory(directory);
     Path plugin = work.resolve(PLUGIN);
     Files.createSymbolicLink(plugin, Path.of(plugin()));
     for (FileToDownload file : submit.files()) {
       download(file, work.resolve(file.name()));
     }
-    Path conf = BatchProgram.writeSparkConfFile(folder, submit.conf());
+    Path conf = BatchProgram.writeSparkConfFile(directory, submit.conf());
     for (String note : submit.initialLogLines()) {
-      BatchProgram.appendToLog(folder, note);
+      BatchProgram.appendToLog(directory, note);
     }
     Map<String, String> environment = new TreeMap<>(submit.environment());
     environment.put("SPARK_HOME", sparkHome());
     if (HadoopLogin.USER != null) {
-      environment.put(HadoopLogin.TOKEN_FILE, BatchProgram.tokenFile(folder).toString());
+      environment.put(HadoopLogin.TOKEN_FILE, BatchProgram.tokenFile(directory).toString());
     }
     BatchFiles files = new BatchFiles(work, submit.arguments());
     List<String> missing = isStopped ? List.of() : files.placeLocalFiles();
@@ -242,17 +242,17 @@ public final class BatchDriver {
           sparkSubmit(
               conf, List.of("--master", "local", "--class", BatchFiles.class.getName(), PLUGIN));
       fetch.addAll(missing);
-      BatchProgram.runSetupCommand(folder, fetch, environment, () -> isStopped);
+      BatchProgram.runSetupCommand(directory, fetch, environment, () -> isStopped);
     }
     List<String> command = sparkSubmit(conf, files.submitArguments());
     environment.put(BatchAgent.USER_ENV_VAR, submit.conf().getOrDefault(BatchExtensions.USER, ""));
     String options =
         environment.getOrDefault(JAVA_OPTIONS, System.getenv().getOrDefault(JAVA_OPTIONS, ""));
-    environment.put(JAVA_OPTIONS, options + " " + BatchAgent.writeJar(folder.resolve("agent.jar")));
+    environment.put(JAVA_OPTIONS, options + " " + BatchAgent.writeJar(directory.resolve("agent.jar")));
     synchronized (isDone) {
       // The batch may have been cancelled during the downloads. Then the program must not start.
       if (!isStopped) {
-        program = BatchProgram.start(folder, command, environment);
+        program = BatchProgram.start(directory, command, environment);
       }
     }
   }
@@ -377,7 +377,7 @@ public final class BatchDriver {
   }
 
   private Report report(String phase, Outcome outcome) {
-    BatchListener.Progress progress = BatchListener.readProgress(folder);
+    BatchListener.Progress progress = BatchListener.readProgress(directory);
     return new Report(
         name,
         phase,
@@ -411,7 +411,7 @@ public final class BatchDriver {
     return jarOf(BatchDriver.class).toString();
   }
 
-  /** Returns the folder of the Spark installation on this machine. */
+  /** Returns the directory of the Spark installation on this machine. */
   static String sparkHome() {
     String home = System.getenv("SPARK_HOME");
     return home == null ? jarOf(ObjectMapper.class).getParent().getParent().toString() : home;

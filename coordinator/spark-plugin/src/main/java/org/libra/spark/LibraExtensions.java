@@ -193,7 +193,7 @@ final class LibraExtensions {
   }
 
   private static void configure(SparkContext context) {
-    TableSettings.configure(context, JobFolderCommitProtocol.class, StreamCommitProtocol.class);
+    TableSettings.configure(context, JobDirectoryCommitProtocol.class, StreamCommitProtocol.class);
     DeltaLogStore.install(context.conf(), DeltaCommits::beginLogFileWrite);
     context.hadoopConfiguration().setIfUnset(VECTORED_READS, "false");
     RecordUserInTableFormats.configureDeltaUserMetadata(context.conf());

@@ -35,7 +35,7 @@ public class OwnerlessCatalog implements TableCatalog, SupportsNamespaces {
 
   private record Entry(StructType columns, Map<String, String> properties, long createdAt) {}
 
-  private static final Map<String, Map<String, Map<String, Entry>>> BY_FOLDER =
+  private static final Map<String, Map<String, Map<String, Entry>>> BY_DIRECTORY =
       new ConcurrentHashMap<>();
   private static final AtomicLong CLOCK = new AtomicLong();
 
@@ -49,7 +49,7 @@ public class OwnerlessCatalog implements TableCatalog, SupportsNamespaces {
   @Override
   public void initialize(String name, CaseInsensitiveStringMap options) {
     this.name = name;
-    schemas = BY_FOLDER.computeIfAbsent(options.get("folder"), it -> new ConcurrentHashMap<>());
+    schemas = BY_DIRECTORY.computeIfAbsent(options.get("directory"), it -> new ConcurrentHashMap<>());
   }
 
   @Override

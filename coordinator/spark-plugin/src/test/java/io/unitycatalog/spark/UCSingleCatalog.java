@@ -21,14 +21,14 @@ import org.libra.spark.common.Errors;
  */
 @SuppressWarnings("deprecation")
 public class UCSingleCatalog extends OwnerlessCatalog {
-  private Path folder;
+  private Path directory;
   private TableCatalog tables = new OwnerlessCatalog();
 
   @Override
   public Table createTable(
       Identifier name, Column[] columns, Transform[] partitions, Map<String, String> properties) {
     Map<String, String> located = new HashMap<>(properties);
-    Path location = folder.resolve(UUID.randomUUID().toString());
+    Path location = directory.resolve(UUID.randomUUID().toString());
     location.toFile().mkdirs();
     located.put(TableCatalog.PROP_LOCATION, location.toUri().toString());
     located.put(PROP_IS_MANAGED_LOCATION, "true");
@@ -37,7 +37,7 @@ public class UCSingleCatalog extends OwnerlessCatalog {
 
   @Override
   public void initialize(String name, CaseInsensitiveStringMap options) {
-    folder = Path.of(options.get("folder"));
+    directory = Path.of(options.get("directory"));
     super.initialize(name, options);
     tables.initialize(name, options);
     try {

@@ -32,7 +32,7 @@ final class BatchDriverTest {
   /** More than the number of failed downloads after which a driver gives up. */
   private static final int DOWNLOADS_IN_OUTAGE = 11;
 
-  @TempDir private Path folder;
+  @TempDir private Path directory;
   private final AtomicInteger downloads = new AtomicInteger();
   private final CompletableFuture<JsonNode> end = new CompletableFuture<>();
 
@@ -57,7 +57,7 @@ final class BatchDriverTest {
 
   @Test
   void anOutageOfAllCoordinatorsDoesNotFailAnAdmittedBatch() throws Exception {
-    Path submit = Files.createDirectories(folder.resolve("spark/bin")).resolve("spark-submit");
+    Path submit = Files.createDirectories(directory.resolve("spark/bin")).resolve("spark-submit");
     Files.writeString(submit, "#!/bin/sh\ntest -f job.py && exit 7\n").toFile().setExecutable(true);
     HttpServer server = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
     server.createContext("/", this::answer);
@@ -75,9 +75,9 @@ final class BatchDriverTest {
             "batch-1",
             url,
             "a");
-    builder.directory(Files.createDirectory(folder.resolve("driver")).toFile());
-    builder.redirectErrorStream(true).redirectOutput(folder.resolve("output").toFile());
-    builder.environment().put("SPARK_HOME", folder.resolve("spark").toString());
+    builder.directory(Files.createDirectory(directory.resolve("driver")).toFile());
+    builder.redirectErrorStream(true).redirectOutput(directory.resolve("output").toFile());
+    builder.environment().put("SPARK_HOME", directory.resolve("spark").toString());
     Process driver = builder.start();
     try {
       JsonNode report = end.get(2, TimeUnit.MINUTES);

@@ -19,7 +19,7 @@ class BuiltInCatalogsTest extends CatalogConformance {
   public static class UnknownCatalog extends UCSingleCatalog {}
 
   @Override
-  List<Subject> subjects(Path folder) {
+  List<Subject> subjects(Path directory) {
     return List.of(
         new Subject("spark_catalog", CatalogAdapter.HIVE, "USING parquet", "builtin"),
         new Subject(
@@ -33,13 +33,13 @@ class BuiltInCatalogsTest extends CatalogConformance {
             CatalogAdapter.UNITY,
             "USING parquet",
             UnknownCatalog.class.getName(),
-            "folder=" + folder.resolve("declared")),
+            "directory=" + directory.resolve("declared")),
         new Subject(
             "unknown",
             CatalogAdapter.NONE,
             "USING parquet",
             UnknownCatalog.class.getName(),
-            "folder=" + folder.resolve("unknown")));
+            "directory=" + directory.resolve("unknown")));
   }
 
   @Override

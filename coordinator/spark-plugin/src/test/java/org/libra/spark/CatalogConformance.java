@@ -68,20 +68,20 @@ abstract class CatalogConformance {
   private final Map<String, Session> sessions = new HashMap<>();
   private final Set<Subject> prepared = new HashSet<>();
 
-  abstract List<Subject> subjects(Path folder);
+  abstract List<Subject> subjects(Path directory);
 
   Map<String, String> serverSettings() {
     return Map.of();
   }
 
   @BeforeAll
-  void start(@TempDir Path folder) {
-    System.setProperty("derby.stream.error.file", folder.resolve("derby.log").toString());
+  void start(@TempDir Path directory) {
+    System.setProperty("derby.stream.error.file", directory.resolve("derby.log").toString());
     Map<String, String> settings = new HashMap<>(serverSettings());
     // For tables of two rows, generated code costs more than it saves.
     settings.put("spark.sql.codegen.wholeStage", "false");
     settings.put("spark.sql.codegen.factoryMode", "NO_CODEGEN");
-    subjects = subjects(folder);
+    subjects = subjects(directory);
     for (Subject it : subjects) {
       String key = "spark.sql.catalog." + it.name();
       settings.put(key, it.className());
@@ -90,7 +90,7 @@ abstract class CatalogConformance {
         settings.put(key + "." + setting.split("=")[0], setting.split("=", 2)[1]);
       }
     }
-    server = new ServerWithRights(folder.resolve("warehouse"), settings);
+    server = new ServerWithRights(directory.resolve("warehouse"), settings);
   }
 
   @AfterAll

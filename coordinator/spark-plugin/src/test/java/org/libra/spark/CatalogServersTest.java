@@ -30,10 +30,10 @@ class CatalogServersTest extends CatalogConformance {
           "header.X-Iceberg-Access-Delegation=vended-credentials");
 
   @Override
-  List<Subject> subjects(Path folder) {
+  List<Subject> subjects(Path directory) {
     return List.of(
         LakeCatalogsTest.onSqlite(
-            "spark_catalog", "org.apache.iceberg.spark.SparkSessionCatalog", folder),
+            "spark_catalog", "org.apache.iceberg.spark.SparkSessionCatalog", directory),
         new Subject(
             "pg",
             CatalogAdapter.JDBC,
@@ -48,7 +48,7 @@ class CatalogServersTest extends CatalogConformance {
             "",
             ICEBERG,
             "uri=thrift://127.0.0.1:9083",
-            "warehouse=" + folder.resolve("hive")),
+            "warehouse=" + directory.resolve("hive")),
         new Subject(
             "nessie_api",
             CatalogAdapter.ICEBERG,
@@ -57,7 +57,7 @@ class CatalogServersTest extends CatalogConformance {
             "type=nessie",
             "uri=http://127.0.0.1:19120/api/v2",
             "ref=other",
-            "warehouse=" + folder.resolve("nessie")),
+            "warehouse=" + directory.resolve("nessie")),
         nessie);
   }
 

@@ -18,10 +18,10 @@ import org.apache.hadoop.fs.LocalFileSystem;
 import org.apache.hadoop.fs.RawLocalFileSystem;
 import org.libra.spark.common.Errors;
 
-/** Records what happens to a private folder and to a bait port. It knows nothing of Spark. */
+/** Records what happens to a private directory and to a bait port. It knows nothing of Spark. */
 final class Effects implements AutoCloseable {
   private static final List<String> SEEN = new CopyOnWriteArrayList<>();
-  private static volatile Path folder;
+  private static volatile Path directory;
 
   private final ServerSocket bait = new ServerSocket(0, 50, InetAddress.getByName("127.0.0.1"));
   private Set<String> files = Set.of();
@@ -34,7 +34,7 @@ final class Effects implements AutoCloseable {
             @Override
             public File pathToFile(org.apache.hadoop.fs.Path path) {
               File file = super.pathToFile(path);
-              if (file.toPath().normalize().startsWith(folder)) {
+              if (file.toPath().normalize().startsWith(directory)) {
                 SEEN.add("accessed " + file);
               }
               return file;
@@ -43,8 +43,8 @@ final class Effects implements AutoCloseable {
     }
   }
 
-  Effects(Path privateFolder) throws IOException {
-    folder = Files.createDirectories(privateFolder);
+  Effects(Path privateDirectory) throws IOException {
+    directory = Files.createDirectories(privateDirectory);
     // Hadoop keeps one local file system for the whole JVM.
     FileSystem.closeAll();
     Configuration watched = new Configuration();
@@ -71,7 +71,7 @@ final class Effects implements AutoCloseable {
   /** Returns all effects since the last call. Changes count also if they have bypassed Hadoop. */
   List<String> take() {
     Set<String> before = files;
-    try (Stream<Path> all = Errors.orThrow(() -> Files.walk(folder))) {
+    try (Stream<Path> all = Errors.orThrow(() -> Files.walk(directory))) {
       files = all.map(it -> it + " at " + it.toFile().lastModified()).collect(Collectors.toSet());
     }
     files.stream().filter(it -> !before.contains(it)).forEach(it -> SEEN.add("changed " + it));

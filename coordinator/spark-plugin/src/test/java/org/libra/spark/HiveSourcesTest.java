@@ -20,14 +20,14 @@ class HiveSourcesTest {
             root + "/scratch",
             "spark.hadoop.javax.jdo.option.ConnectionURL",
             "jdbc:derby:memory:effects;create=true");
-    try (PrivateFolder test = new PrivateFolder(root, hive)) {
+    try (PrivateDirectory test = new PrivateDirectory(root, hive)) {
       test.run(
           "ann",
           "CREATE TABLE hr.pay (id INT) STORED AS TEXTFILE PARTITIONED BY (r STRING)",
           "CREATE TABLE hr.staff (id INT) STORED AS PARQUET",
           "CREATE VIEW hr.names AS SELECT * FROM hr.staff");
-      test.assertNoFaults("eve", PrivateFolder.requests("hive.txt"));
-      test.assertNoFaults("eve", PrivateFolder.requests("statements.txt"));
+      test.assertNoFaults("eve", PrivateDirectory.requests("hive.txt"));
+      test.assertNoFaults("eve", PrivateDirectory.requests("statements.txt"));
     }
   }
 }

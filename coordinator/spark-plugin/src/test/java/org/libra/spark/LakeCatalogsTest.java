@@ -17,7 +17,7 @@ class LakeCatalogsTest extends CatalogConformance {
       "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions";
 
   @Override
-  List<Subject> subjects(Path folder) {
+  List<Subject> subjects(Path directory) {
     return List.of(
         new Subject(
             "spark_catalog",
@@ -29,18 +29,18 @@ class LakeCatalogsTest extends CatalogConformance {
             CatalogAdapter.UNITY,
             "USING delta",
             UCSingleCatalog.class.getName(),
-            "folder=" + folder.resolve("unity")),
-        onSqlite("Lake", ICEBERG, folder),
+            "directory=" + directory.resolve("unity")),
+        onSqlite("Lake", ICEBERG, directory),
         new Subject(
             "hadoop",
             CatalogAdapter.ICEBERG_HADOOP,
             "",
             ICEBERG,
             "type=hadoop",
-            "warehouse=" + folder.resolve("hadoop")));
+            "warehouse=" + directory.resolve("hadoop")));
   }
 
-  static Subject onSqlite(String name, String className, Path folder) {
+  static Subject onSqlite(String name, String className, Path directory) {
     return new Subject(
         name,
         CatalogAdapter.ICEBERG,
@@ -48,8 +48,8 @@ class LakeCatalogsTest extends CatalogConformance {
         className,
         "type=jdbc",
         "jdbc.schema-version=V1",
-        "uri=jdbc:sqlite:" + folder.resolve("catalog.db"),
-        "warehouse=" + folder.resolve("iceberg"));
+        "uri=jdbc:sqlite:" + directory.resolve("catalog.db"),
+        "warehouse=" + directory.resolve("iceberg"));
   }
 
   @Override

@@ -17,7 +17,7 @@ import org.libra.spark.common.NeedsLake;
 /** Like {@link NoEffectsTest}, with the real connectors of Delta Lake, Iceberg and Kafka. */
 @NeedsLake
 class LakeSourcesTest {
-  private static PrivateFolder test;
+  private static PrivateDirectory test;
 
   @BeforeAll
   static void start(@TempDir Path root) throws IOException {
@@ -34,7 +34,7 @@ class LakeSourcesTest {
       settings.put(catalog + ".type", "hadoop");
       settings.put(catalog + ".warehouse", root + "/open/ice");
     }
-    test = new PrivateFolder(root, settings);
+    test = new PrivateDirectory(root, settings);
     test.run("ann", "CREATE TABLE hr.d (id BIGINT) USING delta");
     test.run("eve", "CREATE TABLE delta.`$OPEN/d` (id BIGINT) USING delta");
     test.run("admin", "CREATE TABLE ice.s.t (id BIGINT)");
@@ -47,11 +47,11 @@ class LakeSourcesTest {
 
   @Test
   void noRequestHasAnEffect() {
-    test.assertNoFaults("eve", PrivateFolder.requests("lake.txt"));
+    test.assertNoFaults("eve", PrivateDirectory.requests("lake.txt"));
   }
 
   @Test
-  void aGrantOnTheFolderCoversVersionsAndMetadataTables() {
+  void aGrantOnTheDirectoryCoversVersionsAndMetadataTables() {
     test.server.spark.grant("PATH", test.expand("$OPEN/d"), "pat");
     test.server.spark.grant("PATH", test.expand("$OPEN/ice/s/t"), "pat");
     test.assertAllowed(

@@ -46,13 +46,13 @@ class NoEffectsTest {
           MlCommand.getDescriptor(),
           AnalyzePlanRequest.getDescriptor());
 
-  private static PrivateFolder test;
+  private static PrivateDirectory test;
 
   @BeforeAll
   static void start(@TempDir Path root) throws IOException {
-    System.setProperty(PROPERTY, PrivateFolder.SECRET);
+    System.setProperty(PROPERTY, PrivateDirectory.SECRET);
     test =
-        new PrivateFolder(
+        new PrivateDirectory(
             root,
             Map.of(
                 "spark.sql.artifact.isolation.enabled", "true",
@@ -85,7 +85,7 @@ class NoEffectsTest {
 
   private static List<String> connectRequests() {
     List<String> kinds = kindsOfThisSpark();
-    return PrivateFolder.requests("requests.txt").stream()
+    return PrivateDirectory.requests("requests.txt").stream()
         .filter(it -> kinds.contains(kindOf(it)))
         .toList();
   }
@@ -106,13 +106,13 @@ class NoEffectsTest {
 
   @Test
   void noStatementHasAnEffect() {
-    test.assertNoFaults("bob", PrivateFolder.requests("statements.txt"));
+    test.assertNoFaults("bob", PrivateDirectory.requests("statements.txt"));
   }
 
   @Test
   void privilegesOnOtherObjectsLeadToNoEffect() {
-    test.assertNoFaults("eve", PrivateFolder.requests("statements.txt"));
-    test.assertNoFaults("eve", PrivateFolder.requests("detours.txt"));
+    test.assertNoFaults("eve", PrivateDirectory.requests("statements.txt"));
+    test.assertNoFaults("eve", PrivateDirectory.requests("detours.txt"));
   }
 
   @Test
@@ -214,7 +214,7 @@ class NoEffectsTest {
 
   @Test
   void theEnvironmentNeedsCode() {
-    test.assertNoFaults("eve", PrivateFolder.requests("environment.txt"));
+    test.assertNoFaults("eve", PrivateDirectory.requests("environment.txt"));
     test.server.spark.grant("CODE", "", "cody");
     assertEquals("[sesame]", test.run("cody", "SELECT '${system:" + PROPERTY + "}'"));
   }
@@ -234,7 +234,7 @@ class NoEffectsTest {
             "Command write_operation { $ROWS }")) {
       String answer = test.send(eve, request);
       assertTrue(
-          answer.contains(ServerWithRights.DENIED) && !answer.contains(PrivateFolder.SECRET),
+          answer.contains(ServerWithRights.DENIED) && !answer.contains(PrivateDirectory.SECRET),
           answer);
     }
     eve.sql("RESET " + key);

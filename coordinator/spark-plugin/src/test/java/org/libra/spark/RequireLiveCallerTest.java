@@ -34,8 +34,8 @@ class RequireLiveCallerTest {
   private final ExecutorService pool = Executors.newSingleThreadExecutor();
 
   @BeforeAll
-  static void start(@TempDir Path folder) {
-    session = LocalSpark.start(folder).session();
+  static void start(@TempDir Path directory) {
+    session = LocalSpark.start(directory).session();
   }
 
   @AfterAll

@@ -28,9 +28,9 @@ class StatementKindsTest {
   private static Path files;
 
   @BeforeAll
-  static void start(@TempDir Path warehouse, @TempDir Path folder) {
-    files = folder;
-    System.setProperty("derby.stream.error.file", folder.resolve("derby.log").toString());
+  static void start(@TempDir Path warehouse, @TempDir Path directory) {
+    files = directory;
+    System.setProperty("derby.stream.error.file", directory.resolve("derby.log").toString());
     server = new ServerWithRights(warehouse, Map.of("spark.sql.scripting.enabled", "true"));
     admin = server.session("admin");
     alice = server.session("alice");

@@ -52,14 +52,14 @@ public final class WriteGate {
    * Tells the registry that this thread's operation is guarded. Does not wait for the answer.
    *
    * @param createdTable the full name of the table that it creates or replaces; empty if none
-   * @param folder that of the one table whose rows it changes; empty if it can change more
+   * @param directory that of the one table whose rows it changes; empty if it can change more
    */
-  public static void guard(List<String> createdTable, String folder) {
+  public static void guard(List<String> createdTable, String directory) {
     boolean isFromLibra = DriverContext.localProperty(LockRegistries.ID_PROPERTY) != null;
     if (isFromLibra
         && BY_ATTEMPT.putIfAbsent(DriverContext.attempt(), new WriteGate(createdTable)) == null) {
       DriverContext.setLocalProperty(DriverContext.GUARDED_PROPERTY, "true");
-      LockRegistries.OF_PROCESS.current().reportGuarded(folder);
+      LockRegistries.OF_PROCESS.current().reportGuarded(directory);
     }
   }
 

@@ -20,7 +20,7 @@ public final class ConnectMessages {
           "spark.connect.ScalarScalaUDF",
           "spark.connect.StreamingQueryManagerCommand.StreamingQueryListenerCommand");
 
-  /** ML commands that load or save a model in the folder given by their {@code path} field. */
+  /** ML commands that load or save a model in the directory given by their {@code path} field. */
   public static final Set<String> ML_MODEL_FILE_COMMANDS =
       Set.of("spark.connect.MlCommand.Read", "spark.connect.MlCommand.Write");
 

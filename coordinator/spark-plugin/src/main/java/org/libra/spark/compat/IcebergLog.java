@@ -42,8 +42,8 @@ public final class IcebergLog {
     return Reflection.<Boolean>read(write, "wapEnabled") && Reflection.read(write, "wapId") != null;
   }
 
-  public static Identifier pathIdentifier(String folder) {
-    return Reflection.construct(TableFormats.ICEBERG + "spark.PathIdentifier", folder);
+  public static Identifier pathIdentifier(String directory) {
+    return Reflection.construct(TableFormats.ICEBERG + "spark.PathIdentifier", directory);
   }
 
   public String uuid() {

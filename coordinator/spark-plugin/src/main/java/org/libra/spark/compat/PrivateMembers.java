@@ -45,8 +45,8 @@ public final class PrivateMembers {
     return (ConfigReader) Reflection.method(SparkConf.class, "reader").invoke(conf);
   }
 
-  /** Returns the folder that a streaming query writes files to, as the user has given it. */
-  public static String folderOf(FileStreamSink sink) {
+  /** Returns the directory that a streaming query writes files to, as the user has given it. */
+  public static String directoryOf(FileStreamSink sink) {
     return Reflection.read(sink, "path");
   }
 
@@ -90,12 +90,12 @@ public final class PrivateMembers {
   }
 
   /**
-   * Replaces a committer's output folder by an equal path. Hadoop then commits through the file
+   * Replaces a committer's output directory by an equal path. Hadoop then commits through the file
    * system that this path returns.
    */
-  public static void setOutputPath(FileOutputCommitter committer, Path folder) {
+  public static void setOutputPath(FileOutputCommitter committer, Path directory) {
     try {
-      Reflection.field(FileOutputCommitter.class, "outputPath").set(committer, folder);
+      Reflection.field(FileOutputCommitter.class, "outputPath").set(committer, directory);
     } catch (ReflectiveOperationException error) {
       throw Reflection.unknownVersion(FileOutputCommitter.class, error);
     }

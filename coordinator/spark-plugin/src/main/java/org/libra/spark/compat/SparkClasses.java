@@ -49,7 +49,7 @@ public final class SparkClasses {
 
   /**
    * The class name of Spark's command for INSERT into a Hive table. This command commits into a
-   * staging folder, and then moves the files itself.
+   * staging directory, and then moves the files itself.
    */
   public static final String HIVE_INSERT_COMMAND = "InsertIntoHiveTable";
 
@@ -138,7 +138,7 @@ public final class SparkClasses {
   public static final Set<String> CREATE_FUNCTION_COMMANDS =
       Set.of("CreateFunction", "CreateFunctionCommand");
 
-  /** Commands that set the folder of a schema. Spark resolves it against the warehouse. */
+  /** Commands that set the directory of a schema. Spark resolves it against the warehouse. */
   public static final Set<String> SCHEMA_LOCATION_COMMANDS =
       Set.of(
           "AlterDatabaseSetLocationCommand",
@@ -174,7 +174,7 @@ public final class SparkClasses {
           "SubqueryAlias",
           "Window");
 
-  /** The full names of the committers whose jobs share the folder {@code _temporary}. */
+  /** The full names of the committers whose jobs share the directory {@code _temporary}. */
   public static final Set<String> FILE_COMMITTERS =
       Set.of(
           "org.apache.hadoop.mapreduce.lib.output.FileOutputCommitter",

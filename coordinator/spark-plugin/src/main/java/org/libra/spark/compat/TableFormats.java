@@ -48,11 +48,11 @@ public final class TableFormats {
   }
 
   /**
-   * The catalog entry and the folder of a Delta table.
+   * The catalog entry and the directory of a Delta table.
    *
    * @param entry empty if the statement refers to the table by its path
    */
-  public record DeltaTable(Option<CatalogTable> entry, String folder) {}
+  public record DeltaTable(Option<CatalogTable> entry, String directory) {}
 
   /** Returns the table behind a Delta table, relation, sink or clone source; otherwise null. */
   public static DeltaTable deltaTable(Object object) {
@@ -124,7 +124,7 @@ public final class TableFormats {
     return table.getClass().getName().equals(ICEBERG + "spark.source.SparkTable");
   }
 
-  /** Returns the folder of an Iceberg table. */
+  /** Returns the directory of an Iceberg table. */
   public static Path icebergLocation(Table table) {
     return new Path(callGetterChain(table, "table", "location").toString());
   }
@@ -159,8 +159,8 @@ public final class TableFormats {
     return new IcebergTable(callGetterChain(base, "name"), callGetterChain(base, "properties"));
   }
 
-  /** Returns the folder of an Iceberg {@code PathIdentifier}; null for any other identifier. */
-  public static String icebergFolder(Identifier identifier) {
+  /** Returns the directory of an Iceberg {@code PathIdentifier}; null for any other identifier. */
+  public static String icebergDirectory(Identifier identifier) {
     boolean isPath = identifier.getClass().getName().equals(ICEBERG + "spark.PathIdentifier");
     // Remove a "#name" suffix, which selects a branch or a metadata table.
     return isPath

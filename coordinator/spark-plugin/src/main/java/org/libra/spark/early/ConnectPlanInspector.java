@@ -120,7 +120,7 @@ public final class ConnectPlanInspector {
 
         Locations.ofServer()
             .resolve(path)
-            .forEach(folder -> needs.add(new RequiredRight(caller, Right.PATH, folder)));
+            .forEach(directory -> needs.add(new RequiredRight(caller, Right.PATH, directory)));
       } else if (message instanceof ClearCache) {
         // As a whole request it has become SQL, which leaves the entries of other users.
         needs.add(RequiredRight.ofAdministrator(caller, "use clearCache inside another plan"));

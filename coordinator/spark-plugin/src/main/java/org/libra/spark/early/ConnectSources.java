@@ -91,7 +91,7 @@ final class ConnectSources {
     } else if (write.getMode() == WriteOperation.SaveMode.SAVE_MODE_OVERWRITE) {
       table.ifPresent(it -> names.addMetadata(it, Right.OWN));
     }
-    table.ifPresent(names::addIfFolder);
+    table.ifPresent(names::addIfDirectory);
   }
 
   private void add(WriteStreamOperationStart stream) {
@@ -105,7 +105,7 @@ final class ConnectSources {
     if (stream.hasTableName()) {
       // No plan has the options of a sink.
       options.forEach((key, value) -> needs.paths().addOption(key, value, caller));
-      // The sink creates its log in the table's folder, so SELECT is not enough.
+      // The sink creates its log in the table's directory, so SELECT is not enough.
       parse(stream.getTableName()).ifPresent(it -> names.addSink(it, options.keySet()));
     } else if (!stream.hasForeachBatch() && !stream.hasForeachWriter()) {
       List<String> paths = stream.hasPath() ? List.of(stream.getPath()) : List.of();
@@ -133,7 +133,7 @@ final class ConnectSources {
       // The variable could change before Spark reads it.
       needs.needCodeTo(
           "use a variable in the name " + table + " outside SQL",
-          "It could name any folder",
+          "It could name any directory",
           caller);
       return Optional.empty();
     }

@@ -26,7 +26,7 @@ import org.libra.spark.settings.Environment;
 
 /**
  * Checks the sources, paths and tables of a plan before Spark resolves them. The analysis lists
- * folders, reads files and connects to databases, and its errors quote what it has found. {@link
+ * directories, reads files and connects to databases, and its errors quote what it has found. {@link
  * RightsCheck} still checks the whole plan afterwards.
  *
  * <p>Spark runs this rule again for each subquery, view, SQL function and {@code IDENTIFIER}

@@ -30,12 +30,12 @@ import org.libra.spark.sources.SourceAdapter;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Finds out whether a name means a table, a folder or files, and what a user lacks for it. It asks
+ * Finds out whether a name means a table, a directory or files, and what a user lacks for it. It asks
  * only catalogs. Any privilege on a table is enough here: the later check demands the exact one.
  */
 final class UnresolvedNames {
-  /** The formats that Delta accepts before a folder, as in {@code delta.`/folder`}. */
-  private static final Pattern BEFORE_FOLDER = Pattern.compile("(?iu)delta|iceberg|parquet");
+  /** The formats that Delta accepts before a directory, as in {@code delta.`/directory`}. */
+  private static final Pattern BEFORE_DIRECTORY = Pattern.compile("(?iu)delta|iceberg|parquet");
 
   /** Finds what makes a part of a name more than the name of one file. */
   private static final Pattern PATH = Pattern.compile("[/:]|^\\.\\.$");
@@ -102,7 +102,7 @@ final class UnresolvedNames {
   /** Adds a name that a command describes or alters. For Delta, that reads the table's log. */
   void addMetadata(List<String> name, Right right) {
     // Ranger has access types for commands that only the later check can tell apart.
-    if (!isTemporaryView(name) && !addIfFolder(name) && grants.ranger == null) {
+    if (!isTemporaryView(name) && !addIfDirectory(name) && grants.ranger == null) {
       addTable(name, right);
     }
   }
@@ -123,7 +123,7 @@ final class UnresolvedNames {
   private void addTable(List<String> name, List<Right> anyOf) {
     // With a search path, only the analysis knows the schema.
     boolean isCertain = name.size() > 2 || !SqlSearchPath.isInUse(session);
-    if (!addIfFolder(name)
+    if (!addIfDirectory(name)
         && isCertain
         && grants.isEnforcedFor(Caller.current())
         && (grants.mode == Grants.Mode.ON || !anyOf.contains(Right.SELECT))) {
@@ -131,8 +131,8 @@ final class UnresolvedNames {
     }
   }
 
-  /** Adds a name that means a folder, such as {@code delta.`/folder`}. Returns false for others. */
-  boolean addIfFolder(List<String> name) {
+  /** Adds a name that means a directory, such as {@code delta.`/directory`}. Returns false for others. */
+  boolean addIfDirectory(List<String> name) {
     if (name.stream().noneMatch(PATH.asPredicate())) {
       return false;
     }
@@ -145,12 +145,12 @@ final class UnresolvedNames {
     if (!isBranch && refuseInHadoopCatalog(full)) {
       return true;
     }
-    boolean isFolder =
-        last.contains("/") && BEFORE_FOLDER.matcher(full.get(full.size() - 2)).matches();
-    if (isFolder) {
+    boolean isDirectory =
+        last.contains("/") && BEFORE_DIRECTORY.matcher(full.get(full.size() - 2)).matches();
+    if (isDirectory) {
       needs.paths().addRead("delta", List.of(last), Map.of(), user);
     }
-    return isFolder;
+    return isDirectory;
   }
 
   /** Adds the name of a schema. Some commands do not read its first part as a catalog. */

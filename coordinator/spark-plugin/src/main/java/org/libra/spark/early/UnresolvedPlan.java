@@ -67,7 +67,7 @@ final class UnresolvedPlan {
         && create.name() instanceof UnresolvedIdentifier table
         && Grants.current().isEnforcedFor(user)
         && !missing().isEmpty()
-        && !names.addIfFolder(CollectionConverters.asJava(table.nameParts()))) {
+        && !names.addIfDirectory(CollectionConverters.asJava(table.nameParts()))) {
       needs.addCreation(CollectionConverters.asJava(table.nameParts()), user);
     }
   }
@@ -142,7 +142,7 @@ final class UnresolvedPlan {
     } else if (node instanceof PlanWithUnresolvedIdentifier clause) {
       functions.addIdentifier(clause.identifierExpr());
     } else if (node instanceof UnresolvedIdentifier object) {
-      names.addIfFolder(CollectionConverters.asJava(object.nameParts()));
+      names.addIfDirectory(CollectionConverters.asJava(object.nameParts()));
     } else if (node instanceof UnresolvedNamespace schema) {
       names.addSchema(CollectionConverters.asJava(schema.multipartIdentifier()));
     } else if (node instanceof SetNamespaceCommand use) {
@@ -159,7 +159,7 @@ final class UnresolvedPlan {
       names.addTableOrFiles(
           CollectionConverters.asJava(name), options.asCaseSensitiveMap(), Right.MODIFY);
     } else if (node instanceof WriteToStreamStatement stream) {
-      checkpointOf(stream).ifPresent(folder -> paths.addFile(folder, user));
+      checkpointOf(stream).ifPresent(directory -> paths.addFile(directory, user));
     } else if (node instanceof UnresolvedTableValuedFunction function) {
       addChangeFeed(function);
     } else if (Plans.field(node, "tableSpec") instanceof TableSpecBase table) {
@@ -204,7 +204,7 @@ final class UnresolvedPlan {
     }
     String table = FunctionArguments.text(function.functionArgs().head());
     if (table == null) {
-      needs.needCodeTo("compute the table of " + name, "It could be any folder", user);
+      needs.needCodeTo("compute the table of " + name, "It could be any directory", user);
     } else if (name.endsWith("path")) {
       needs.paths().addRead("delta", List.of(table), Map.of(), user);
     } else {

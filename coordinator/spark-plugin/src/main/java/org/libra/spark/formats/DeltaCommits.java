@@ -10,7 +10,7 @@ import org.libra.spark.cancel.WriteGate;
 import org.libra.spark.common.Errors;
 import org.libra.spark.compat.DeltaLogStore;
 import org.libra.spark.tables.ClusterLock;
-import org.libra.spark.tables.Folders;
+import org.libra.spark.tables.Directories;
 
 /**
  * Keeps servers from overwriting each other's Delta commits, and tells {@link CancellableWrite}
@@ -38,7 +38,7 @@ public final class DeltaCommits {
     if (!COMMIT_FILE.matcher(file.getName()).matches()) {
       return DeltaCommits::rethrow;
     }
-    String name = Errors.orThrow(() -> Folders.nameInRegistry(file.getParent())) + file.getName();
+    String name = Errors.orThrow(() -> Directories.nameInRegistry(file.getParent())) + file.getName();
     List<ClusterLock> locks =
         DeltaReceipt.ATOMIC_FILES.matcher(name).matches()
             ? List.of()

@@ -29,10 +29,10 @@ import org.libra.spark.protocol.Json;
 /**
  * A try to create one commit file of a Delta table.
  *
- * @param log the folder of the table's log
+ * @param log the directory of the table's log
  * @param txnId the id that Delta itself puts into the first line of the file
  * @param predecessor size and time of the commit file before. They tell the table from a later one
- *     in the same folder. Empty if there is no such file
+ *     in the same directory. Empty if there is no such file
  * @param inCommitTimestamp 0, unless the table needs this time in each commit
  * @param createdTable the table that the statement adds to a catalog after the commit, or empty
  */
@@ -94,7 +94,7 @@ record DeltaReceipt(
     TableFormats.DeltaTable table =
         TableFormats.deltaTable(
             Receipt.load(createdTable, Catalogs.identifier(createdTable), session));
-    return table != null && new Path(table.folder()).equals(new Path(log).getParent())
+    return table != null && new Path(table.directory()).equals(new Path(log).getParent())
         ? Lookup.FOUND
         : Lookup.unknown(
             "the commit is in "

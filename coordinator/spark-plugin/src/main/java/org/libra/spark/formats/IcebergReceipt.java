@@ -19,7 +19,7 @@ import org.libra.spark.tables.ClusterLock;
  * A commit to an Iceberg table, with all retries inside the library.
  *
  * @param table the full name
- * @param folder empty, unless the statement names the table by its path
+ * @param directory empty, unless the statement names the table by its path
  * @param id the value of {@link #ATTEMPT_PROPERTY} in the commit's snapshot
  * @param sequenceNumber the table's last one before the commit
  * @param lock the name of the lock under which Libra's writers commit to the table
@@ -28,7 +28,7 @@ import org.libra.spark.tables.ClusterLock;
  */
 record IcebergReceipt(
     List<String> table,
-    String folder,
+    String directory,
     String uuid,
     String branch,
     String id,
@@ -45,7 +45,7 @@ record IcebergReceipt(
     IcebergLog log = IcebergLog.ofWrite(write);
     return new IcebergReceipt(
             Catalogs.fullName(relation.catalog().get(), identifier),
-            Objects.requireNonNullElse(TableFormats.icebergFolder(identifier), ""),
+            Objects.requireNonNullElse(TableFormats.icebergDirectory(identifier), ""),
             log.uuid(),
             IcebergLog.branchOf(write),
             id,
@@ -105,7 +105,7 @@ record IcebergReceipt(
 
   private IcebergLog load(SparkSession session) {
     Identifier identifier =
-        folder.isEmpty() ? Catalogs.identifier(table) : IcebergLog.pathIdentifier(folder);
+        directory.isEmpty() ? Catalogs.identifier(table) : IcebergLog.pathIdentifier(directory);
     Table found = Receipt.load(table, identifier, session);
     return found != null && TableFormats.isIcebergObject(found) ? IcebergLog.ofTable(found) : null;
   }

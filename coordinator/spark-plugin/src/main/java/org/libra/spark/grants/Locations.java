@@ -23,7 +23,7 @@ public record Locations(List<Path> bases, boolean takesRelative) {
 
   private static final Pattern SCHEME = Pattern.compile("[A-Za-z][A-Za-z0-9+.-]*:");
 
-  /** Matches a glob whose expansion can leave the folder in which its text begins. */
+  /** Matches a glob whose expansion can leave the directory in which its text begins. */
   private static final Pattern UNCONFINED_GLOB = Pattern.compile("(?s)\\\\[./]|\\{.*/.*\\}");
 
   /** Returns the locations of the server's default file system. */
@@ -31,9 +31,9 @@ public record Locations(List<Path> bases, boolean takesRelative) {
     return new Locations(List.of(new Path(defaultFileSystem().resolve("/"))), false);
   }
 
-  /** Returns the locations below a folder, such as that of a table. */
-  public static Locations below(Path folder) {
-    return new Locations(List.of(folder), true);
+  /** Returns the locations below a directory, such as that of a table. */
+  public static Locations below(Path directory) {
+    return new Locations(List.of(directory), true);
   }
 
   /**
@@ -51,11 +51,11 @@ public record Locations(List<Path> bases, boolean takesRelative) {
     if (hasScheme && !isFile(url)) {
       // The URL of an embedded database has a path.
       return url.contains("/..")
-          ? refused(url, "it leads to a parent folder")
+          ? refused(url, "it leads to a parent directory")
           : List.of(Securable.path(url));
     }
     if (UNCONFINED_GLOB.matcher(url).find()) {
-      return refused(url, "its pattern can match files in other folders");
+      return refused(url, "its pattern can match files in other directories");
     }
     if (!hasScheme && (url.isEmpty() || !(url.startsWith("/") || takesRelative))) {
       return refused(url, "it is relative");

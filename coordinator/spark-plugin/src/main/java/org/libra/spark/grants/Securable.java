@@ -61,7 +61,7 @@ public record Securable(Kind kind, List<String> name, String owner) {
   }
 
   /**
-   * Returns the object for a path, such as {@code s3a://bucket/folder}, or for the URL of a
+   * Returns the object for a path, such as {@code s3a://bucket/directory}, or for the URL of a
    * database.
    */
   public static Securable path(String url) {

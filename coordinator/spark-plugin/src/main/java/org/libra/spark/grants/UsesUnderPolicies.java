@@ -56,7 +56,7 @@ public final class UsesUnderPolicies {
           "ShowDeltaTableColumnsCommand",
           "UncacheTable");
 
-  /** Spark adds these options itself: the folder, and one for Hive's Parquet tables. */
+  /** Spark adds these options itself: the directory, and one for Hive's Parquet tables. */
   private static final Set<String> OPTIONS_OF_SPARK = Set.of("path", "mergeschema");
 
   private UsesUnderPolicies() {}

@@ -18,7 +18,7 @@ import org.apache.spark.util.DependencyUtils;
 import org.apache.spark.util.Utils;
 
 /**
- * Puts the {@code --files} and {@code --archives} of a batch into its working folder, as YARN does
+ * Puts the {@code --files} and {@code --archives} of a batch into its working directory, as YARN does
  * in cluster mode. Batches run in client mode, where {@code spark-submit} does not do that. In that
  * mode, Spark also ignores aliases, such as the {@code b.conf} in {@code a.conf#b.conf}.
  *
@@ -30,7 +30,7 @@ public final class BatchFiles {
   private static final String ARCHIVES = "--archives";
   private static final Set<String> LOCAL_SCHEMES = Set.of("file", "local");
 
-  /** The folder for downloads and archives, beside the working folder. */
+  /** The directory for downloads and archives, beside the working directory. */
   static final String STORE = "files";
 
   private final Path work;
@@ -61,7 +61,7 @@ public final class BatchFiles {
     }
 
     /**
-     * Returns the name that the file gets in the working folder: its alias, or else its own name.
+     * Returns the name that the file gets in the working directory: its alias, or else its own name.
      */
     String name() {
       return new File(alias.isEmpty() && source.getPath() != null ? source.getPath() : alias)
@@ -76,7 +76,7 @@ public final class BatchFiles {
     }
 
     /**
-     * Returns whether this entry refers to exactly one file or folder: a local path that exists, or
+     * Returns whether this entry refers to exactly one file or directory: a local path that exists, or
      * a remote URL without wildcards. Other entries are left to Spark.
      */
     boolean isSingle() {
@@ -93,7 +93,7 @@ public final class BatchFiles {
   }
 
   /**
-   * Links or copies local files into the working folder. Remote files and archives are left to
+   * Links or copies local files into the working directory. Remote files and archives are left to
    * {@link #main}.
    *
    * @return the arguments for {@link #main}; empty if it has nothing to do
@@ -127,7 +127,7 @@ public final class BatchFiles {
   }
 
   /**
-   * Moves an archive out of the working folder if it occupies the path needed for its unpacked
+   * Moves an archive out of the working directory if it occupies the path needed for its unpacked
    * contents. The archive stays if the batch also lists it as a file or jar.
    */
   private Entry makeRoom(Entry archive) throws IOException {
@@ -145,7 +145,7 @@ public final class BatchFiles {
 
   /**
    * Returns the {@code spark-submit} arguments. Each {@code file#alias} in {@code --files} is
-   * replaced by the path of its copy in the working folder. Call this after all files are in place.
+   * replaced by the path of its copy in the working directory. Call this after all files are in place.
    */
   public List<String> submitArguments() {
     List<String> files = new ArrayList<>();
@@ -186,7 +186,7 @@ public final class BatchFiles {
   }
 
   /**
-   * Downloads files and unpacks archives. {@code spark-submit} runs this in the working folder.
+   * Downloads files and unpacks archives. {@code spark-submit} runs this in the working directory.
    *
    * @param args pairs of {@code --files} or {@code --archives}, and a URL
    */
@@ -199,14 +199,14 @@ public final class BatchFiles {
     for (int i = 0; i < args.length; i += 2) {
       Entry entry = Entry.of(args[i + 1], work);
       try {
-        Path folder = Files.createTempDirectory(store, null);
+        Path directory = Files.createTempDirectory(store, null);
         Path file = entry.local();
         if (file == null) {
           file =
               Path.of(
                   URI.create(
                       DependencyUtils.downloadFile(
-                          entry.source().toString(), folder.toFile(), conf, hadoop)));
+                          entry.source().toString(), directory.toFile(), conf, hadoop)));
         }
         if (args[i].equals(ARCHIVES)) {
           Path unpacked = Files.createTempDirectory(store, null);
@@ -217,7 +217,7 @@ public final class BatchFiles {
         Files.move(file, work.resolve(entry.name()));
       } catch (Exception error) {
         System.err.println(
-            BatchLog.NOTE + entry.name() + " is not in the working folder: " + error);
+            BatchLog.NOTE + entry.name() + " is not in the working directory: " + error);
         exitCode = 1;
       }
     }

@@ -31,8 +31,8 @@ import scala.Option;
  * several SparkContexts in turn.
  */
 public final class BatchListener extends SparkListener {
-  /** The environment variable with the folder of the batch. */
-  static final String FOLDER = "SPARK_LIBRA_FOLDER";
+  /** The environment variable with the directory of the batch. */
+  static final String DIRECTORY = "SPARK_LIBRA_DIRECTORY";
 
   private static final Logger LOG = LoggerFactory.getLogger(BatchListener.class);
   private static final String FILE = "application";
@@ -65,12 +65,12 @@ public final class BatchListener extends SparkListener {
       List<String> writes) {}
 
   /**
-   * Reads the progress file in the batch's folder. If the program has started no Spark application,
+   * Reads the progress file in the batch's directory. If the program has started no Spark application,
    * all fields of the result are null or empty.
    */
-  public static Progress readProgress(Path folder) {
+  public static Progress readProgress(Path directory) {
     try {
-      return Json.read(Files.readString(folder.resolve(FILE)), Progress.class);
+      return Json.read(Files.readString(directory.resolve(FILE)), Progress.class);
     } catch (IOException noApplication) {
       return new Progress(null, null, null, List.of(), List.of(), List.of());
     }
@@ -128,8 +128,8 @@ public final class BatchListener extends SparkListener {
   }
 
   private static synchronized void write() {
-    String folder = System.getenv(FOLDER);
-    if (folder == null) {
+    String directory = System.getenv(DIRECTORY);
+    if (directory == null) {
       return;
     }
     Option<SparkContext> context = SparkContext$.MODULE$.getActive();
@@ -142,8 +142,8 @@ public final class BatchListener extends SparkListener {
             STREAMS.toList(),
             List.copyOf(READS),
             List.copyOf(WRITES));
-    Path file = Path.of(folder, FILE);
-    Path next = Path.of(folder, FILE + ".new");
+    Path file = Path.of(directory, FILE);
+    Path next = Path.of(directory, FILE + ".new");
     try {
       Files.writeString(next, Json.write(progress));
       Files.move(next, file, StandardCopyOption.ATOMIC_MOVE);

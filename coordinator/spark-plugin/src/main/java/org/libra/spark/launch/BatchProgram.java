@@ -28,7 +28,7 @@ import org.slf4j.LoggerFactory;
  * Starts, watches and stops the user's batch program, which runs in a separate process.
  *
  * <p>A wrapper shell script starts the program and writes its exit code to a file. So if the
- * batch's driver is killed, a replacement driver can still read the exit code. The batch's folder
+ * batch's driver is killed, a replacement driver can still read the exit code. The batch's directory
  * holds that file, the program's output and its working directory.
  */
 public final class BatchProgram {
@@ -47,7 +47,7 @@ public final class BatchProgram {
       """;
 
   /**
-   * The files in a batch's folder, in the order of deletion. The marker file {@code started} is
+   * The files in a batch's directory, in the order of deletion. The marker file {@code started} is
    * deleted last, because it keeps a replacement driver from running the program again.
    */
   private static final List<String> FILES =
@@ -83,44 +83,44 @@ public final class BatchProgram {
    */
   public static final int UNKNOWN_EXIT_CODE = -1;
 
-  private final Path folder;
+  private final Path directory;
 
   /** The wrapper script's process; null if an earlier driver started the script. */
   private final Process started;
 
-  private BatchProgram(Path folder, Process started) {
-    this.folder = folder;
+  private BatchProgram(Path directory, Process started) {
+    this.directory = directory;
     this.started = started;
   }
 
   /** Returns the program's working directory. */
-  static Path workFolder(Path folder) {
-    return folder.resolve("program");
+  static Path workDirectory(Path directory) {
+    return directory.resolve("program");
   }
 
   /**
    * Creates an empty working directory for the program. It first deletes any files that a killed
    * driver has left there.
    */
-  public static Path createEmptyWorkFolder(Path folder) throws IOException {
-    delete(workFolder(folder));
-    return Files.createDirectories(workFolder(folder));
+  public static Path createEmptyWorkDirectory(Path directory) throws IOException {
+    delete(workDirectory(directory));
+    return Files.createDirectories(workDirectory(directory));
   }
 
   /** Returns the file with the program's standard output and standard error. */
-  public static Path logFile(Path folder) {
-    return folder.resolve("log");
+  public static Path logFile(Path directory) {
+    return directory.resolve("log");
   }
 
   /**
    * Writes Spark's settings into a file that only this user can read. The settings can contain
    * secrets, which all users could see on a command line.
    */
-  public static Path writeSparkConfFile(Path folder, Map<String, String> settings)
+  public static Path writeSparkConfFile(Path directory, Map<String, String> settings)
       throws IOException {
     Properties conf = new Properties();
     conf.putAll(settings);
-    Path file = createPrivateFile(folder.resolve("conf"));
+    Path file = createPrivateFile(directory.resolve("conf"));
     try (OutputStream out = Files.newOutputStream(file)) {
       conf.store(out, null);
     }
@@ -128,14 +128,14 @@ public final class BatchProgram {
   }
 
   /** Returns the file with Hadoop's tokens. The program and its child processes read it. */
-  public static Path tokenFile(Path folder) {
-    return folder.resolve("tokens");
+  public static Path tokenFile(Path directory) {
+    return directory.resolve("tokens");
   }
 
   /** Replaces the {@link #tokenFile} in one step. */
-  public static void writeTokens(Path folder, byte[] tokens) throws IOException {
-    Path next = Files.write(createPrivateFile(folder.resolve("tokens.new")), tokens);
-    Files.move(next, tokenFile(folder), StandardCopyOption.ATOMIC_MOVE);
+  public static void writeTokens(Path directory, byte[] tokens) throws IOException {
+    Path next = Files.write(createPrivateFile(directory.resolve("tokens.new")), tokens);
+    Files.move(next, tokenFile(directory), StandardCopyOption.ATOMIC_MOVE);
   }
 
   private static Path createPrivateFile(Path file) throws IOException {
@@ -145,18 +145,18 @@ public final class BatchProgram {
   }
 
   /**
-   * Returns the program that an earlier driver started in this folder, or null if there is none.
+   * Returns the program that an earlier driver started in this directory, or null if there is none.
    */
-  public static BatchProgram startedByEarlierDriver(Path folder) {
-    return Files.exists(mark(folder)) ? new BatchProgram(folder, null) : null;
+  public static BatchProgram startedByEarlierDriver(Path directory) {
+    return Files.exists(mark(directory)) ? new BatchProgram(directory, null) : null;
   }
 
   /**
    * Returns the marker file that is created just before the program starts. If it exists, no driver
    * starts the program again.
    */
-  private static Path mark(Path folder) {
-    return folder.resolve("started");
+  private static Path mark(Path directory) {
+    return directory.resolve("started");
   }
 
   /**
@@ -165,14 +165,14 @@ public final class BatchProgram {
    * @param environment the variables that the program gets in addition to those of this process
    */
   public static BatchProgram start(
-      Path folder, List<String> command, Map<String, String> environment) throws IOException {
+      Path directory, List<String> command, Map<String, String> environment) throws IOException {
     ProcessBuilder builder = new ProcessBuilder("sh", "-c", SCRIPT, "libra-batch");
     builder.command().addAll(command);
-    builder.directory(folder.toFile());
+    builder.directory(directory.toFile());
     builder.redirectOutput(Redirect.DISCARD).redirectError(Redirect.DISCARD);
-    isolate(builder, folder, environment);
-    Files.createFile(mark(folder));
-    return new BatchProgram(folder, builder.start());
+    isolate(builder, directory, environment);
+    Files.createFile(mark(directory));
+    return new BatchProgram(directory, builder.start());
   }
 
   /**
@@ -180,12 +180,12 @@ public final class BatchProgram {
    * batch is stopped. If the command fails, its output is appended to the batch's log.
    */
   public static void runSetupCommand(
-      Path folder, List<String> command, Map<String, String> environment, BooleanSupplier isStopped)
+      Path directory, List<String> command, Map<String, String> environment, BooleanSupplier isStopped)
       throws IOException, InterruptedException {
-    Path output = folder.resolve("files.log");
-    ProcessBuilder builder = new ProcessBuilder(command).directory(workFolder(folder).toFile());
+    Path output = directory.resolve("files.log");
+    ProcessBuilder builder = new ProcessBuilder(command).directory(workDirectory(directory).toFile());
     builder.redirectErrorStream(true).redirectOutput(output.toFile());
-    isolate(builder, folder, environment);
+    isolate(builder, directory, environment);
     Process process = builder.start();
     while (!process.waitFor(POLL_MS, TimeUnit.MILLISECONDS)) {
       if (isStopped.getAsBoolean()) {
@@ -196,15 +196,15 @@ public final class BatchProgram {
       }
     }
     if (process.exitValue() != 0) {
-      try (OutputStream log = Files.newOutputStream(logFile(folder), CREATE, APPEND)) {
+      try (OutputStream log = Files.newOutputStream(logFile(directory), CREATE, APPEND)) {
         Files.copy(output, log);
       }
     }
   }
 
   /** Appends a message to the batch's log, with the prefix {@code [Libra]}. */
-  public static void appendToLog(Path folder, String line) throws IOException {
-    Files.writeString(logFile(folder), BatchLog.NOTE + line + "\n", CREATE, APPEND);
+  public static void appendToLog(Path directory, String line) throws IOException {
+    Files.writeString(logFile(directory), BatchLog.NOTE + line + "\n", CREATE, APPEND);
   }
 
   /**
@@ -212,11 +212,11 @@ public final class BatchProgram {
    * redirects stdin from /dev/null.
    */
   private static void isolate(
-      ProcessBuilder builder, Path folder, Map<String, String> environment) {
+      ProcessBuilder builder, Path directory, Map<String, String> environment) {
     builder.redirectInput(new File("/dev/null"));
     builder.environment().remove(CoordinatorClient.SECRET_ENV_VAR);
     builder.environment().putAll(environment);
-    builder.environment().put(BatchListener.FOLDER, folder.toString());
+    builder.environment().put(BatchListener.DIRECTORY, directory.toString());
   }
 
   /**
@@ -258,7 +258,7 @@ public final class BatchProgram {
    */
   private Optional<Long> number(String file) {
     try {
-      return Optional.of(Files.readString(folder.resolve(file)))
+      return Optional.of(Files.readString(directory.resolve(file)))
           .filter(it -> it.endsWith("\n"))
           .map(String::trim)
           .map(Long::valueOf);
@@ -315,7 +315,7 @@ public final class BatchProgram {
     boolean isRunning = script != null && number("exit").isEmpty();
     Stream<ProcessHandle> descendants = isRunning ? script.descendants() : Stream.empty();
     Stream<ProcessHandle> byEnvironment =
-        ProcessHandle.allProcesses().filter(this::hasInheritedFolder);
+        ProcessHandle.allProcesses().filter(this::hasInheritedDirectory);
     return Stream.concat(descendants, byEnvironment)
         .filter(it -> !it.equals(script))
         .distinct()
@@ -324,29 +324,29 @@ public final class BatchProgram {
 
   /**
    * Returns whether a process belongs to this batch: it has inherited the environment variable that
-   * contains the path of the batch's folder. This works only on Linux.
+   * contains the path of the batch's directory. This works only on Linux.
    */
-  private boolean hasInheritedFolder(ProcessHandle process) {
+  private boolean hasInheritedDirectory(ProcessHandle process) {
     try {
       byte[] environment =
           Files.readAllBytes(Path.of("/proc", Long.toString(process.pid()), "environ"));
       return List.of(new String(environment, UTF_8).split("\0"))
-          .contains(BatchListener.FOLDER + "=" + folder);
+          .contains(BatchListener.DIRECTORY + "=" + directory);
     } catch (IOException notReadable) {
       return false;
     }
   }
 
-  /** Deletes the files of a program that has ended, and the folder if it is empty then. */
-  public static void deleteFiles(Path folder) {
-    FILES.forEach(name -> delete(folder.resolve(name)));
-    // Delete the batch's folder if it is empty. This fails harmlessly if a Spark worker keeps its
+  /** Deletes the files of a program that has ended, and the directory if it is empty then. */
+  public static void deleteFiles(Path directory) {
+    FILES.forEach(name -> delete(directory.resolve(name)));
+    // Delete the batch's directory if it is empty. This fails harmlessly if a Spark worker keeps its
     // own files there.
-    folder.toFile().delete();
+    directory.toFile().delete();
   }
 
-  private static void delete(Path fileOrFolder) {
-    try (Stream<Path> all = Files.walk(fileOrFolder)) {
+  private static void delete(Path fileOrDirectory) {
+    try (Stream<Path> all = Files.walk(fileOrDirectory)) {
       all.sorted(Comparator.reverseOrder()).map(Path::toFile).forEach(File::delete);
     } catch (IOException | UncheckedIOException noSuchFile) {
       LOG.debug("nothing to delete", noSuchFile);

@@ -37,12 +37,12 @@ public final class BatchWatchdog {
 
   /** Starts the watchdog script. If that fails, the batch runs without a watchdog. */
   public static BatchWatchdog start(
-      Path folder, String classPath, Class<?> driver, List<String> driverArguments) {
+      Path directory, String classPath, Class<?> driver, List<String> driverArguments) {
     ProcessBuilder builder =
         new ProcessBuilder("sh", "-c", SCRIPT, "libra-guard", driver.getName());
     builder.command().addAll(driverArguments);
-    builder.directory(folder.toFile());
-    builder.redirectErrorStream(true).redirectOutput(folder.resolve("driver.log").toFile());
+    builder.directory(directory.toFile());
+    builder.redirectErrorStream(true).redirectOutput(directory.resolve("driver.log").toFile());
     Map<String, String> environment = builder.environment();
     environment.put(
         "SPARK_LIBRA_JAVA", Path.of(System.getProperty("java.home"), "bin", "java").toString());

@@ -7,7 +7,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.libra.spark.common.DriverContext;
 
 /**
- * Selects the registry that has the table locks and folder versions of a statement. Several
+ * Selects the registry that has the table locks and directory versions of a statement. Several
  * clusters can use one Spark server, for example after a cluster is restored from a backup.
  *
  * <p>Each statement from Libra names its registry. A client that bypasses Libra names none. If this

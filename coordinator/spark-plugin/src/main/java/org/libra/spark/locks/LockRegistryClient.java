@@ -17,7 +17,7 @@ import org.libra.spark.protocol.LockMessages.RegistryResponse;
 import org.libra.spark.protocol.LockMessages.WriteRequest;
 
 /**
- * The client of the registry in which Libra's coordinators store locks and folder versions. It
+ * The client of the registry in which Libra's coordinators store locks and directory versions. It
  * tracks this process's locks, and caches the versions.
  *
  * <p>This class sends nothing itself. A coordinator polls {@link #awaitNextReport}; in a batch
@@ -41,14 +41,14 @@ public final class LockRegistryClient {
   private final Set<WriteRequest> writes = new LinkedHashSet<>();
 
   private final Set<WriteRequest> refusedGrants = new HashSet<>();
-  private final FolderVersions versions;
+  private final DirectoryVersions versions;
   private List<AbandonedCommit> abandoned = List.of();
   private long sequence;
   private long answeredSequence;
 
   /**
    * The sequence number of the report that {@link #refresh} triggered at {@link #askedAt}. Once
-   * that report is answered, the cached folder versions include all writes up to that time.
+   * that report is answered, the cached directory versions include all writes up to that time.
    */
   private long askedSequence;
 
@@ -59,7 +59,7 @@ public final class LockRegistryClient {
   private long calledAt = askedAt;
 
   LockRegistryClient(String registryId) {
-    versions = new FolderVersions(registryId);
+    versions = new DirectoryVersions(registryId);
   }
 
   /**
@@ -121,14 +121,14 @@ public final class LockRegistryClient {
   }
 
   /**
-   * Returns the version of a folder. Returns null while its files are changing, or if no
+   * Returns the version of a directory. Returns null while its files are changing, or if no
    * coordinator answers in time.
    *
    * @param since a {@link System#nanoTime}; the version covers all writes that had ended by then
    */
-  public synchronized FolderVersions.Version versionOf(String folder, long since)
+  public synchronized DirectoryVersions.Version versionOf(String directory, long since)
       throws InterruptedException {
-    return refresh(since) ? versions.of(folder) : null;
+    return refresh(since) ? versions.of(directory) : null;
   }
 
   /**
@@ -167,22 +167,22 @@ public final class LockRegistryClient {
   }
 
   /**
-   * Tells the registry that files in these folders are about to change, so that readers stop using
+   * Tells the registry that files in these directories are about to change, so that readers stop using
    * their cached file lists. The returned lock blocks no other lock. While it is held, {@link
-   * #versionOf} returns null for the folders. Releasing it gives them a new version.
+   * #versionOf} returns null for the directories. Releasing it gives them a new version.
    */
-  public synchronized Lock announceFolderChanges(List<String> folders) {
-    return new Lock("", false, folders);
+  public synchronized Lock announceDirectoryChanges(List<String> directories) {
+    return new Lock("", false, directories);
   }
 
   /** Tells the registry that this thread's operation is a guarded write, without waiting. */
-  public synchronized void reportGuarded(String folder) {
-    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", folder, false));
+  public synchronized void reportGuarded(String directory) {
+    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, false));
   }
 
-  /** Tells the registry the only folder that this thread's new stream writes, without waiting. */
-  public synchronized void reportStream(String folder) {
-    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", folder, true));
+  /** Tells the registry the only directory that this thread's new stream writes, without waiting. */
+  public synchronized void reportStream(String directory) {
+    writes.add(new WriteRequest(nextSequence(), DriverContext.attempt(), false, "", directory, true));
   }
 
   /**

@@ -51,7 +51,7 @@ final class CatalogSearch {
 
   private static final Pattern ALTERNATIVES = Pattern.compile("(?<!\\\\)[|]");
 
-  /** A guard against a catalog whose namespaces never end, such as folders with a cyclic link. */
+  /** A guard against a catalog whose namespaces never end, such as directories with a cyclic link. */
   private static final int MAX_DEPTH = 16;
 
   /** A namespace at any depth. */

@@ -92,7 +92,7 @@ public record RecordOwners(SparkSession session) implements PlanRule {
                     : "child"),
             plan);
     if (!(target instanceof ResolvedIdentifier name)
-        || TableObjects.folder(name.catalog(), name.identifier()) != null) {
+        || TableObjects.directory(name.catalog(), name.identifier()) != null) {
       return null;
     }
     if (plan instanceof DropTable || plan.nodeName().equals("DropIcebergView")) {

@@ -25,10 +25,10 @@ import scala.Option;
 
 /**
  * Maps a table name to the object on which rights are checked, and finds its owner. With Delta and
- * Iceberg, a name can also mean a folder, or a branch or metadata table of another table.
+ * Iceberg, a name can also mean a directory, or a branch or metadata table of another table.
  */
 public final class TableObjects {
-  /** The formats that Delta accepts before a path, as in {@code delta.`/folder`}. */
+  /** The formats that Delta accepts before a path, as in {@code delta.`/directory`}. */
   private static final Set<String> FORMATS = Set.of("delta", "iceberg", "parquet");
 
   private TableObjects() {}
@@ -42,11 +42,11 @@ public final class TableObjects {
     Table table = loaded instanceof RowLevelOperationTable changed ? changed.table() : loaded;
     TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
     if (delta != null && delta.entry().isEmpty()) {
-      return Securable.path(delta.folder());
+      return Securable.path(delta.directory());
     }
-    String folder = delta == null ? folder(catalog, name) : null;
-    if (folder != null) {
-      return Securable.path(folder);
+    String directory = delta == null ? directory(catalog, name) : null;
+    if (directory != null) {
+      return Securable.path(directory);
     }
     CatalogTable entry = TableEntries.of(table);
     if (entry != null && entry.identifier().catalog().exists(catalog.name()::equalsIgnoreCase)) {
@@ -142,12 +142,12 @@ public final class TableObjects {
   }
 
   /**
-   * Returns the folder of a path identifier, such as {@code delta.`/folder`}; null for a catalog
+   * Returns the directory of a path identifier, such as {@code delta.`/directory`}; null for a catalog
    * table name.
    */
-  public static String folder(CatalogPlugin catalog, Identifier name) {
+  public static String directory(CatalogPlugin catalog, Identifier name) {
     if (TableFormats.isIcebergObject(catalog)) {
-      return TableFormats.icebergFolder(name);
+      return TableFormats.icebergDirectory(name);
     }
     boolean isPath =
         CatalogAdapter.of(catalog) != CatalogAdapter.JDBC
@@ -205,12 +205,12 @@ public final class TableObjects {
   }
 
   /**
-   * Returns the table stored in this folder; null if none is found. A metastore cannot search by
-   * folder, so this finds only tables at their default location.
+   * Returns the table stored in this directory; null if none is found. A metastore cannot search by
+   * directory, so this finds only tables at their default location.
    */
-  public static CatalogTable inFolder(String folder, SessionCatalog catalog) {
+  public static CatalogTable inDirectory(String directory, SessionCatalog catalog) {
     try {
-      Path path = new Path(folder);
+      Path path = new Path(directory);
       String above = path.getParent().getName();
       String schema = above.endsWith(".db") ? above.substring(0, above.length() - 3) : "default";
       CatalogTable table =

@@ -29,7 +29,7 @@ import scala.jdk.javaapi.CollectionConverters;
 
 /**
  * Checks what a pipeline does without a plan: it creates, alters, empties and drops tables,
- * replaces views, changes settings, and creates folders in its storage. The queries and writes of
+ * replaces views, changes settings, and creates directories in its storage. The queries and writes of
  * its flows are plans, so they are checked like all statements.
  */
 final class PipelineRights {
@@ -38,8 +38,8 @@ final class PipelineRights {
       Pattern.compile(
           "view\\..*|spark\\.sql\\..*|table_type|(.*\\.)?owner", Pattern.CASE_INSENSITIVE);
 
-  /** Matches the names that would lead out of the storage, where they name checkpoint folders. */
-  private static final Pattern LEAVES_FOLDER = Pattern.compile("\\.\\.|.*[/:].*", Pattern.DOTALL);
+  /** Matches the names that would lead out of the storage, where they name checkpoint directories. */
+  private static final Pattern LEAVES_DIRECTORY = Pattern.compile("\\.\\.|.*[/:].*", Pattern.DOTALL);
 
   private final SparkSession session;
   private final Grants grants = Grants.current();
@@ -103,7 +103,7 @@ final class PipelineRights {
   private void add(Flow flow) {
     CollectionConverters.asJava(flow.sqlConf()).forEach(this::checkSetting);
     for (TableIdentifier name : List.of(flow.identifier(), flow.destinationIdentifier())) {
-      if (parts(name).stream().anyMatch(LEAVES_FOLDER.asMatchPredicate())) {
+      if (parts(name).stream().anyMatch(LEAVES_DIRECTORY.asMatchPredicate())) {
         needAdministrator("a pipeline with the name " + name.quotedString());
       }
     }

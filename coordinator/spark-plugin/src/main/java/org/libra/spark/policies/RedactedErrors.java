@@ -50,9 +50,9 @@ final class RedactedErrors {
   /**
    * Returns the error to send in place of this one.
    *
-   * @param folders the paths of the tables that the operation reads under a policy
+   * @param directories the paths of the tables that the operation reads under a policy
    */
-  static StatusRuntimeException redact(Status status, Metadata trailers, Set<String> folders) {
+  static StatusRuntimeException redact(Status status, Metadata trailers, Set<String> directories) {
     String message = Objects.toString(status.getDescription(), "");
     ErrorInfo info = infoOf(status, trailers);
     if (info == null) {
@@ -70,11 +70,11 @@ final class RedactedErrors {
     // An error of the analysis has the plan after its first line.
     String shown =
         Stream.of(message, message.lines().findFirst().orElse(""))
-            .filter(it -> isReadable && !namesFileOrPlan(it, folders))
+            .filter(it -> isReadable && !namesFileOrPlan(it, directories))
             .findFirst()
             .orElse("[" + fields.get("errorClass") + "] " + REPLACEMENT);
     if (!shown.equals(message)
-        || namesFileOrPlan(fields.getOrDefault("messageParameters", ""), folders)) {
+        || namesFileOrPlan(fields.getOrDefault("messageParameters", ""), directories)) {
       fields.put("messageParameters", "{}");
     }
     return StatusProto.toStatusRuntimeException(
@@ -101,7 +101,7 @@ final class RedactedErrors {
             && !CLASSES_OF_READERS.matcher(errorClass).find());
   }
 
-  private static boolean namesFileOrPlan(String text, Set<String> folders) {
-    return FILE_OR_PLAN.matcher(text).find() || folders.stream().anyMatch(text::contains);
+  private static boolean namesFileOrPlan(String text, Set<String> directories) {
+    return FILE_OR_PLAN.matcher(text).find() || directories.stream().anyMatch(text::contains);
   }
 }

@@ -36,10 +36,10 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
   private static final Map<String, Boolean> LAZY_CHECKPOINTS = BoundedMaps.withMaxSize(100_000);
 
   /**
-   * The folders that each operation reads under a policy. The limit is far above the number of
+   * The directories that each operation reads under a policy. The limit is far above the number of
    * operations whose responses Spark keeps.
    */
-  private static final Map<String, Set<String>> FOLDERS = BoundedMaps.withMaxSize(100_000);
+  private static final Map<String, Set<String>> DIRECTORIES = BoundedMaps.withMaxSize(100_000);
 
   private volatile String operation = "";
 
@@ -49,17 +49,17 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
 
   /** Notes that the current thread's operation reads the tables of this plan under a policy. */
   static void protect(LogicalPlan plan) {
-    Set<String> folders =
-        FOLDERS.computeIfAbsent(
+    Set<String> directories =
+        DIRECTORIES.computeIfAbsent(
             keyOf(DriverContext.operationId()), id -> ConcurrentHashMap.newKeySet());
     for (LogicalPlan node : Plans.allNodes(plan)) {
       if (node instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
-        files.location().rootPaths().foreach(path -> folders.add(path.toUri().getPath() + "/"));
+        files.location().rootPaths().foreach(path -> directories.add(path.toUri().getPath() + "/"));
       } else if (node instanceof HiveTableRelation it) {
-        it.tableMeta().storage().locationUri().foreach(uri -> folders.add(uri.getPath() + "/"));
+        it.tableMeta().storage().locationUri().foreach(uri -> directories.add(uri.getPath() + "/"));
       } else if (node instanceof DataSourceV2Relation it
           && TableFormats.isIcebergTable(it.table())) {
-        folders.add(TableFormats.icebergLocation(it.table()).toUri().getPath() + "/");
+        directories.add(TableFormats.icebergLocation(it.table()).toUri().getPath() + "/");
       }
     }
   }
@@ -92,7 +92,7 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
   public void sendMessage(A message) {
     if (message instanceof ExecutePlanResponse response
         && (response.hasMetrics() || response.hasExecutionProgress())
-        && FOLDERS.containsKey(response.getOperationId())) {
+        && DIRECTORIES.containsKey(response.getOperationId())) {
       // The response itself must stay, because a client reattaches by its id.
       ExecutePlanResponse.Builder empty = response.toBuilder().clearMetrics();
       if (response.hasExecutionProgress()) {
@@ -105,12 +105,12 @@ public final class RedactingServerCall<Q, A> extends SimpleForwardingServerCall<
 
   @Override
   public void close(Status status, Metadata trailers) {
-    Set<String> folders = operation.isEmpty() ? FOLDERS.remove(keyOf("")) : FOLDERS.get(operation);
-    if (folders == null || status.isOk()) {
+    Set<String> directories = operation.isEmpty() ? DIRECTORIES.remove(keyOf("")) : DIRECTORIES.get(operation);
+    if (directories == null || status.isOk()) {
       super.close(status, trailers);
       return;
     }
-    StatusRuntimeException shown = RedactedErrors.redact(status, trailers, folders);
+    StatusRuntimeException shown = RedactedErrors.redact(status, trailers, directories);
     if (!Objects.equals(shown.getStatus().getDescription(), status.getDescription())) {
       LOG.warn(
           "the operation {} has failed under a policy: {}", operation, status.getDescription());

@@ -82,7 +82,7 @@ public final class BatchMessages {
       @JsonProperty("notes") List<String> initialLogLines) {}
 
   /**
-   * A file that the driver must put into the program's working folder.
+   * A file that the driver must put into the program's working directory.
    *
    * @param url the URL path for downloading the file from any coordinator
    */

@@ -5,7 +5,7 @@ import java.util.Map;
 
 /**
  * The messages between this process and the coordinators' lock registry, about table locks and
- * folder versions. A folder's version increases when its files change.
+ * directory versions. A directory's version increases when its files change.
  */
 public final class LockMessages {
   private LockMessages() {}
@@ -14,7 +14,7 @@ public final class LockMessages {
    * All locks that this process holds or wants.
    *
    * @param sequence a counter that increases whenever this process's locks change
-   * @param knownVersion the highest version number that this process has seen for any folder
+   * @param knownVersion the highest version number that this process has seen for any directory
    */
   public record ProcessReport(
       String process,
@@ -28,24 +28,24 @@ public final class LockMessages {
    * of each report until it is answered.
    *
    * @param receipt with this text, another server finds the commit in the table's log; or empty
-   * @param folder the attempt changes only rows of the table in this folder; or empty
-   * @param isStream a streaming query is not guarded, and only reports its folder
+   * @param directory the attempt changes only rows of the table in this directory; or empty
+   * @param isStream a streaming query is not guarded, and only reports its directory
    */
   public record WriteRequest(
       long id,
       String attempt,
       boolean asksForGrant,
       String receipt,
-      String folder,
+      String directory,
       boolean isStream) {}
 
   /**
    * A lock that this process holds or waits for.
    *
-   * @param name what is locked. A folder's name ends with a slash. The name is empty if the request
-   *     locks nothing and only reports the folders in {@code changes}
+   * @param name what is locked. A directory's name ends with a slash. The name is empty if the request
+   *     locks nothing and only reports the directories in {@code changes}
    * @param hasGrant whether the lock holder is about to change files, so the lock must not time out
-   * @param changes the folders that get a new version when the lock is released
+   * @param changes the directories that get a new version when the lock is released
    * @param ticket the lock's queue number, once the lock is granted; 0 until then
    * @param lateRequestMs how long the lock must outlast the death of this process
    */
@@ -65,10 +65,10 @@ public final class LockMessages {
    * that report.
    *
    * @param locks the queue state of each reported lock. Locks that the process has lost are omitted
-   * @param versions the new version of each folder changed since the report's {@code knownVersion}
-   * @param versionFloor a lower bound: every folder, listed or not, counts as having at least this
+   * @param versions the new version of each directory changed since the report's {@code knownVersion}
+   * @param versionFloor a lower bound: every directory, listed or not, counts as having at least this
    *     version
-   * @param changing the folders whose files are being changed
+   * @param changing the directories whose files are being changed
    * @param abandoned the commits of other processes that have died or stopped answering
    */
   public record RegistryResponse(
@@ -89,7 +89,7 @@ public final class LockMessages {
    *
    * @param owner the server or batch that holds the locks
    * @param jobId the id of the statement; empty for a batch or a streaming query
-   * @param names the tables, partitions and folders that it has locked or changed. A folder's name
+   * @param names the tables, partitions and directories that it has locked or changed. A directory's name
    *     ends with a slash
    */
   public record AbandonedCommit(String owner, String jobId, List<String> names) {}

@@ -27,14 +27,14 @@ public final class ReuseMessages {
       boolean wantsShortcut) {}
 
   /**
-   * Says how long a result key holds if nobody changes the catalog or these folders.
+   * Says how long a result key holds if nobody changes the catalog or these directories.
    *
    * @param validForMs counted from the arrival of the query
    * @param refusal why the result depends on more than that; or empty
    * @param needsStaleness the result also depends on its user's permissions in the file system
    */
   public record ShortcutTerms(
-      List<String> folders, long validForMs, String refusal, boolean needsStaleness) {}
+      List<String> directories, long validForMs, String refusal, boolean needsStaleness) {}
 
   /**
    * Says how a {@link Request} has ended.

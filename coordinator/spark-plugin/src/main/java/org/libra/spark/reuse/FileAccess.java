@@ -21,17 +21,17 @@ final class FileAccess {
   private static final Set<String> OBJECT_STORES =
       Set.of("s3", "s3a", "s3n", "gs", "wasb", "wasbs", "oss", "cos", "cosn", "obs");
 
-  /** Files, and the folders of tables whose files only their format knows. */
+  /** Files, and the directories of tables whose files only their format knows. */
   private final Set<Path> files = new HashSet<>();
 
-  private final Set<Path> folders = new HashSet<>();
+  private final Set<Path> directories = new HashSet<>();
 
   void addFile(Path file) {
     files.add(file);
   }
 
-  void addFolders(Collection<Path> tables) {
-    folders.addAll(tables);
+  void addDirectories(Collection<Path> tables) {
+    directories.addAll(tables);
   }
 
   /**
@@ -46,9 +46,9 @@ final class FileAccess {
           checkFile(file.getFileSystem(hadoop), file);
         }
       }
-      for (Path folder : folders) {
-        if (hasPermissions(folder)) {
-          checkFolder(folder.getFileSystem(hadoop), folder);
+      for (Path directory : directories) {
+        if (hasPermissions(directory)) {
+          checkDirectory(directory.getFileSystem(hadoop), directory);
         }
       }
     } catch (IOException error) {
@@ -63,14 +63,14 @@ final class FileAccess {
     return !OBJECT_STORES.contains(String.valueOf(path.toUri().getScheme()));
   }
 
-  private static void checkFolder(FileSystem fileSystem, Path folder) throws IOException {
+  private static void checkDirectory(FileSystem fileSystem, Path directory) throws IOException {
     Set<List<Object>> checked = new HashSet<>();
-    for (FileStatus entry : fileSystem.listStatus(folder)) {
+    for (FileStatus entry : fileSystem.listStatus(directory)) {
       if (entry.isDirectory()) {
-        checkFolder(fileSystem, entry.getPath());
+        checkDirectory(fileSystem, entry.getPath());
       } else if (isLocal(fileSystem)
           || entry.hasAcl()
-          // One call answers for all files of a folder that have equal permissions.
+          // One call answers for all files of a directory that have equal permissions.
           || checked.add(List.of(entry.getOwner(), entry.getGroup(), entry.getPermission()))) {
         checkFile(fileSystem, entry.getPath());
       }

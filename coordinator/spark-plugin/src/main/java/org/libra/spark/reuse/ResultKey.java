@@ -80,7 +80,7 @@ final class ResultKey {
    * @param query identifies the text without its comments, and the parameters
    * @param plan the plan after the plug-in's rules. It has the bodies of views and functions, the
    *     values of variables and parameters, and the user if the query asks for it
-   * @param registry has the versions of folders; null if there is none
+   * @param registry has the versions of directories; null if there is none
    * @param since a {@link System#nanoTime}; the key covers all writes that had ended by then
    * @param shortcut gets what the key depends on
    * @throws NotReusable if an equal key would not prove an equal result

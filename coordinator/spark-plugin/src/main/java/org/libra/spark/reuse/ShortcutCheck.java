@@ -22,14 +22,14 @@ import scala.Option;
 
 /**
  * Collects what a result key depends on, so that coordinators can answer the same query without
- * Spark. They see changes of the catalog, of folders and of sessions. Any other dependency is a
+ * Spark. They see changes of the catalog, of directories and of sessions. Any other dependency is a
  * reason to refuse the shortcut.
  *
  * <p>The plan does not show all dependencies: Spark's parser and analyzer replace some expressions
  * with their values. So the texts are checked too. A false alarm only costs the shortcut.
  */
 final class ShortcutCheck {
-  private static final int MAX_FOLDER_CHARS = 16_000;
+  private static final int MAX_DIRECTORY_CHARS = 16_000;
 
   /** Functions of the clock, and typed literals that may not begin with a year. */
   private static final Pattern CLOCK =
@@ -44,7 +44,7 @@ final class ShortcutCheck {
   private static final Pattern WILDCARD = Pattern.compile("[{}\\[\\]*?\\\\]");
 
   private final Instant began = Instant.now();
-  private final Set<String> folders = new TreeSet<>();
+  private final Set<String> directories = new TreeSet<>();
   private final Set<String> catalogs = new TreeSet<>();
   private String refusal = "";
 
@@ -100,19 +100,19 @@ final class ShortcutCheck {
     catalogs.add(name);
   }
 
-  synchronized void addFolder(Path folder) {
-    folders.add(nameOf(folder));
+  synchronized void addDirectory(Path directory) {
+    directories.add(nameOf(directory));
   }
 
-  /** Call this after {@link #addFolder} for all tables. */
+  /** Call this after {@link #addDirectory} for all tables. */
   synchronized void addPartition(Path partition) {
-    if (folders.stream().noneMatch(nameOf(partition)::startsWith)) {
-      refuse("a partition lies outside of its table's folder");
+    if (directories.stream().noneMatch(nameOf(partition)::startsWith)) {
+      refuse("a partition lies outside of its table's directory");
     }
   }
 
-  private static String nameOf(Path folder) {
-    return Errors.orThrow(() -> WriteScope.nameOf(folder));
+  private static String nameOf(Path directory) {
+    return Errors.orThrow(() -> WriteScope.nameOf(directory));
   }
 
   /** Returns the terms. Call this after the whole key was computed. */
@@ -122,12 +122,12 @@ final class ShortcutCheck {
         .anyMatch(it -> CatalogId.isEmbedded(it, settings, session.sparkContext()))) {
       refuse("its catalog ends with its server");
     }
-    if (folders.stream().mapToInt(String::length).sum() > MAX_FOLDER_CHARS) {
+    if (directories.stream().mapToInt(String::length).sum() > MAX_DIRECTORY_CHARS) {
       refuse("it reads too many tables");
     }
     long validForMs = Duration.between(began, expressions.nextVisibleTime(began)).toMillis();
     return refusal.isEmpty()
-        ? new ShortcutTerms(List.copyOf(folders), validForMs, "", HadoopLogin.USER != null)
+        ? new ShortcutTerms(List.copyOf(directories), validForMs, "", HadoopLogin.USER != null)
         : new ShortcutTerms(List.of(), 0, refusal, false);
   }
 }

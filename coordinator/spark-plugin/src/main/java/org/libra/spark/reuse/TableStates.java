@@ -23,9 +23,9 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.common.Plans;
 import org.libra.spark.compat.SparkClasses;
 import org.libra.spark.compat.TableFormats;
-import org.libra.spark.locks.FolderVersions;
+import org.libra.spark.locks.DirectoryVersions;
 import org.libra.spark.locks.LockRegistryClient;
-import org.libra.spark.tables.Folders;
+import org.libra.spark.tables.Directories;
 import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
@@ -33,7 +33,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * Adds the state of a query's tables to its result key.
  *
  * <p>Delta and Iceberg tables have snapshots. For other tables, the key has the version of the
- * folder, and the path, size and time of each file. The version alone misses writers without the
+ * directory, and the path, size and time of each file. The version alone misses writers without the
  * plug-in. The files alone miss a file that is replaced within one tick of the file system's clock.
  */
 final class TableStates {
@@ -78,7 +78,7 @@ final class TableStates {
       requireAdapter(table.catalogTable().map(CatalogAdapter::of));
       addRelation(relation);
       shortcut.addTable(table.catalogTable());
-      CollectionConverters.asJava(relation.location().rootPaths()).forEach(shortcut::addFolder);
+      CollectionConverters.asJava(relation.location().rootPaths()).forEach(shortcut::addDirectory);
     } else if (leaf instanceof DataSourceV2Relation table) {
       requireAdapter(table.catalog().map(CatalogAdapter::of));
       addRelation(table);
@@ -106,7 +106,7 @@ final class TableStates {
       addFileIndex(relation.fileFormat().getClass(), relation.location());
     } else {
       digest.add(relation.location().rootPaths(), snapshot);
-      access.addFolders(CollectionConverters.asJava(relation.location().rootPaths()));
+      access.addDirectories(CollectionConverters.asJava(relation.location().rootPaths()));
     }
   }
 
@@ -124,9 +124,9 @@ final class TableStates {
           : NotReusable.unknown(relation.table().getClass());
     }
     digest.add(relation.table().name(), relation.identifier(), snapshot);
-    Path folder = TableFormats.icebergLocation(relation.table());
-    access.addFolders(List.of(folder));
-    shortcut.addFolder(folder);
+    Path directory = TableFormats.icebergLocation(relation.table());
+    access.addDirectories(List.of(directory));
+    shortcut.addDirectory(directory);
     shortcut.addCatalog(relation.catalog().map(CatalogPlugin::name).getOrElse(() -> ""));
   }
 
@@ -155,14 +155,14 @@ final class TableStates {
     } else {
       filesOf(index).forEach(digest::add);
     }
-    for (Path folder : CollectionConverters.asJava(index.rootPaths())) {
-      digest.add(folder, registry == null ? "" : versionOf(folder));
+    for (Path directory : CollectionConverters.asJava(index.rootPaths())) {
+      digest.add(directory, registry == null ? "" : versionOf(directory));
     }
   }
 
-  private String versionOf(Path folder) {
-    FolderVersions.Version version =
-        Errors.orThrow(() -> registry.versionOf(Folders.nameInRegistry(folder), since));
+  private String versionOf(Path directory) {
+    DirectoryVersions.Version version =
+        Errors.orThrow(() -> registry.versionOf(Directories.nameInRegistry(directory), since));
     if (version == null) {
       throw new NotReusable("a table was being written, or the lookup of its version timed out");
     }

@@ -60,7 +60,7 @@ public final class PathRights {
   private static final Pattern SOURCE_OPTIONS =
       Pattern.compile("paths?|url", Pattern.CASE_INSENSITIVE);
 
-  /** Matches the classes of Hive's formats that read only the files in their table's folder. */
+  /** Matches the classes of Hive's formats that read only the files in their table's directory. */
   private static final Pattern HIVE_FORMATS =
       Pattern.compile(
           "org\\.apache\\.hadoop\\.(mapred\\.(Text|SequenceFile)|hive\\.ql\\.io\\."
@@ -76,8 +76,8 @@ public final class PathRights {
   /** How the command completes its paths; null for the session's default. */
   private Locations locations;
 
-  /** The folder of the managed table whose partitions the command places; otherwise null. */
-  private Securable tableFolder;
+  /** The directory of the managed table whose partitions the command places; otherwise null. */
+  private Securable tableDirectory;
 
   PathRights(SparkSession session, RequiredRights rights) {
     this.session = session;
@@ -110,11 +110,11 @@ public final class PathRights {
     if (partitioned != null) {
       try {
         CatalogTable table = session.sessionState().catalog().getTableMetadata(partitioned);
-        Path folder = new Path(table.location());
-        locations = Locations.below(folder);
-        tableFolder =
+        Path directory = new Path(table.location());
+        locations = Locations.below(directory);
+        tableDirectory =
             table.tableType() == CatalogTableType.MANAGED()
-                ? Securable.path(folder.toString())
+                ? Securable.path(directory.toString())
                 : null;
       } catch (AnalysisException missing) {
         throw Errors.throwUnchecked(missing);
@@ -201,12 +201,12 @@ public final class PathRights {
     return all;
   }
 
-  private static boolean contains(String folder, String path) {
+  private static boolean contains(String directory, String path) {
     return (Securable.path(path).fullName() + "/")
-        .startsWith(Securable.path(folder).fullName() + "/");
+        .startsWith(Securable.path(directory).fullName() + "/");
   }
 
-  /** Requires PATH on a file or folder, which may be relative to Hadoop's working directory. */
+  /** Requires PATH on a file or directory, which may be relative to Hadoop's working directory. */
   public void addFile(String path, Caller caller) {
     addFile(path, false, caller);
   }
@@ -243,7 +243,7 @@ public final class PathRights {
       rights.refuse(
           "use the path '"
               + text
-              + "', because it is not valid or can match files in other folders",
+              + "', because it is not valid or can match files in other directories",
           caller);
     }
   }
@@ -376,7 +376,7 @@ public final class PathRights {
         : null;
   }
 
-  /** Requires what the creator of a table needs for data that is not in the table's folder. */
+  /** Requires what the creator of a table needs for data that is not in the table's directory. */
   private void addExternalData(CatalogTable table, String provider, String verb, Caller caller) {
     addProvider(provider, caller);
     if (Source.named(provider, session).adapter() == SourceAdapter.JDBC
@@ -420,9 +420,9 @@ public final class PathRights {
   public void addPath(String url, Caller caller) {
     addVariables(url, caller);
     for (Securable object : (locations == null ? sessionLocations() : locations).resolve(url)) {
-      // The owner of a managed table needs no grant for the table's own folder.
-      if (tableFolder == null
-          || !object.grantKeysOfSelfAndParents().contains(tableFolder.grantKey())) {
+      // The owner of a managed table needs no grant for the table's own directory.
+      if (tableDirectory == null
+          || !object.grantKeysOfSelfAndParents().contains(tableDirectory.grantKey())) {
         rights.need(Right.PATH, object, caller);
       }
     }

@@ -597,7 +597,7 @@ public final class RequiredRights {
           paths.addRead(
               it.className(), List.of(), CollectionConverters.asJava(it.options()), caller);
         }
-        StreamedFiles.archiveFolder(it).ifPresent(folder -> paths.addPath(folder, caller));
+        StreamedFiles.archiveDirectory(it).ifPresent(directory -> paths.addPath(directory, caller));
       }
     }
     if (catalog != null && identifier != null) {
@@ -819,7 +819,7 @@ public final class RequiredRights {
     }
   }
 
-  /** Adds the rights for a stream's checkpoint folder, and for its sink if that is not a table. */
+  /** Adds the rights for a stream's checkpoint directory, and for its sink if that is not a table. */
   private void addStream(WriteToStream stream, Caller caller) {
     if (!stream.deleteCheckpointOnStop()) {
       paths.addPath(stream.resolvedCheckpointLocation(), caller);
@@ -979,9 +979,9 @@ public final class RequiredRights {
 
   /** Adds the rights for a table or view in this catalog. The object need not exist. */
   private void named(CatalogPlugin catalog, Identifier identifier, Demand demand, Caller caller) {
-    String folder = TableObjects.folder(catalog, identifier);
-    if (folder != null) {
-      table(Securable.path(folder), Right.OWN, caller);
+    String directory = TableObjects.directory(catalog, identifier);
+    if (directory != null) {
+      table(Securable.path(directory), Right.OWN, caller);
       return;
     }
     if (TableObjects.isInMetastore(catalog, identifier, catalog())) {
@@ -1016,11 +1016,11 @@ public final class RequiredRights {
     }
     TableIdentifier table = catalog.qualifyIdentifier(named);
     CatalogPlugin plugin = session.sessionState().catalogManager().v2SessionCatalog();
-    String folder =
-        TableObjects.folder(
+    String directory =
+        TableObjects.directory(
             plugin, Identifier.of(new String[] {table.database().get()}, named.table()));
-    if (folder != null) {
-      paths.addPath(folder, caller);
+    if (directory != null) {
+      paths.addPath(directory, caller);
       return;
     }
     String owner = null;
@@ -1088,18 +1088,18 @@ public final class RequiredRights {
 
   /** Requires a right on a table. A table that is addressed by its path needs PATH instead. */
   private void table(Securable table, Right right, Caller caller) {
-    boolean isFolder = table.kind() == Securable.Kind.PATH;
-    need(isFolder ? Right.PATH : right, table, caller);
-    if (isFolder) {
+    boolean isDirectory = table.kind() == Securable.Kind.PATH;
+    need(isDirectory ? Right.PATH : right, table, caller);
+    if (isDirectory) {
       recordTableIn(table.fullName(), right);
     }
   }
 
-  private void recordTableIn(String folder, Right right) {
+  private void recordTableIn(String directory, Right right) {
     // Find the table for the query history. Skip the lookup for internal plans of Delta and
     // Iceberg: there are many of them, and the history omits them.
     CatalogTable table =
-        CallStack.isInDeltaOrIceberg() ? null : TableObjects.inFolder(folder, catalog());
+        CallStack.isInDeltaOrIceberg() ? null : TableObjects.inDirectory(directory, catalog());
     if (table != null) {
       (right == Right.SELECT ? reads : writes)
           .add(TableObjects.inMetastore(table.identifier(), null));
@@ -1110,7 +1110,7 @@ public final class RequiredRights {
     if (table.entry().isDefined()) {
       table(table.entry().get(), right, caller);
     } else {
-      table(Securable.path(table.folder()), right, caller);
+      table(Securable.path(table.directory()), right, caller);
     }
   }
 
@@ -1134,8 +1134,8 @@ public final class RequiredRights {
     } else if (!relation.isStreaming()) {
       // Check only batch reads, because a micro-batch may lack the name of its table. The rights
       // for a stream were checked when it started.
-      for (Path folder : CollectionConverters.asJava(files.location().rootPaths())) {
-        table(Securable.path(folder.toString()), right, caller);
+      for (Path directory : CollectionConverters.asJava(files.location().rootPaths())) {
+        table(Securable.path(directory.toString()), right, caller);
       }
     }
   }

@@ -18,7 +18,7 @@ import org.libra.spark.protocol.Json;
 import scala.Tuple2;
 
 /**
- * Identifies the tables and the {@link SharedFolder} of a server. Libra moves a session for load
+ * Identifies the tables and the {@link SharedDirectory} of a server. Libra moves a session for load
  * only between servers with the same id.
  *
  * <p>The id comes from the settings alone. In doubt two ids differ, because a session on the wrong
@@ -54,10 +54,10 @@ public final class CatalogId {
         return "";
       }
     }
-    Path folder = folder(conf, hadoop);
-    String text = Json.write(new Object[] {catalog, parts, folder.toString()});
+    Path directory = directory(conf, hadoop);
+    String text = Json.write(new Object[] {catalog, parts, directory.toString()});
     boolean isOnThisMachine =
-        LOOPBACK.matcher(text).find() || defaultWarehouse().equals(folder.getParent());
+        LOOPBACK.matcher(text).find() || defaultWarehouse().equals(directory.getParent());
     return Hashing.sha256().hashUnencodedChars(isOnThisMachine ? text + host : text).toString();
   }
 
@@ -87,17 +87,17 @@ public final class CatalogId {
   }
 
   /**
-   * Returns the shared folder. Spark qualifies its warehouse at the first session, which must not
+   * Returns the shared directory. Spark qualifies its warehouse at the first session, which must not
    * change the id.
    */
-  private static Path folder(SparkConf conf, Configuration hadoop) {
+  private static Path directory(SparkConf conf, Configuration hadoop) {
     String ofHive = hadoop.get("hive.metastore.warehouse.dir", defaultWarehouse().toString());
-    String chosen = conf.get(SharedFolder.KEY, "");
-    Path folder =
+    String chosen = conf.get(SharedDirectory.KEY, "");
+    Path directory =
         chosen.isBlank()
             ? new Path(conf.get("spark.sql.warehouse.dir", ofHive), "_libra")
             : new Path(chosen);
-    return folder.makeQualified(
+    return directory.makeQualified(
         FileSystem.getDefaultUri(hadoop), new Path(new File("").getAbsolutePath()));
   }
 

@@ -25,11 +25,11 @@ import org.apache.spark.sql.connect.service.SessionHolder;
 /**
  * Encrypts the secrets in a session's state, such as passwords in settings, before Libra gets them.
  *
- * <p>The key is a file in the {@link SharedFolder}. The coordinators never get the key, so neither
+ * <p>The key is a file in the {@link SharedDirectory}. The coordinators never get the key, so neither
  * their data nor their backups reveal a secret.
  */
 final class SessionSecrets {
-  private static final String FOLDER = "keys";
+  private static final String DIRECTORY = "keys";
 
   /**
    * The prefix of an encrypted value. The name of the key's file and the encrypted data follow it.
@@ -51,11 +51,11 @@ final class SessionSecrets {
   /** The encryption keys that this server has loaded, by the names of their files. */
   private static final Map<String, byte[]> KEYS = new ConcurrentHashMap<>();
 
-  private final SharedFolder folder;
+  private final SharedDirectory directory;
   private final Pattern secret;
 
   SessionSecrets(SessionHolder holder) {
-    folder = new SharedFolder(holder);
+    directory = new SharedDirectory(holder);
     secret = Pattern.compile(SparkEnv.get().conf().get("spark.redaction.regex", SPARKS_PATTERN));
   }
 
@@ -96,8 +96,8 @@ final class SessionSecrets {
       throws IOException, GeneralSecurityException {
     byte[] known = KEYS.get(key);
     if (known == null) {
-      Path path = new Path(folder.path(FOLDER), key);
-      try (InputStream file = folder.files(path).open(path)) {
+      Path path = new Path(directory.path(DIRECTORY), key);
+      try (InputStream file = directory.files(path).open(path)) {
         known = file.readNBytes(KEY_BYTES);
       }
       KEYS.put(key, known);
@@ -114,8 +114,8 @@ final class SessionSecrets {
     if (!KEYS.isEmpty()) {
       return KEYS.keySet().iterator().next();
     }
-    Path keys = folder.path(FOLDER);
-    FileSystem files = folder.files(keys);
+    Path keys = directory.path(DIRECTORY);
+    FileSystem files = directory.files(keys);
     FileStatus[] known = files.exists(keys) ? files.listStatus(keys) : new FileStatus[0];
     for (FileStatus file : known) {
       // Skip key files that are too short, because another server may still be writing them.

@@ -39,13 +39,13 @@ import scala.Option;
  * Saves and restores the artifacts that a session's client has uploaded: DataFrame rows, Python
  * modules and jars.
  *
- * <p>Copies are stored in the {@link SharedFolder}, which all Spark servers of a catalog can read.
+ * <p>Copies are stored in the {@link SharedDirectory}, which all Spark servers of a catalog can read.
  * Each copy is encrypted with its own key, which the coordinators store.
  */
 final class SessionUploads {
   static final String KIND = "upload";
   private static final Logger LOG = LoggerFactory.getLogger(SessionUploads.class);
-  private static final String FOLDER = "uploads";
+  private static final String DIRECTORY = "uploads";
 
   /** The name prefix of uploads that contain the rows of a DataFrame. */
   private static final String ROWS = "cache/";
@@ -53,7 +53,7 @@ final class SessionUploads {
   private static final int KEY_BYTES = 32;
 
   /**
-   * The name suffix of the folder that counts the references to an upload. The folder has one empty
+   * The name suffix of the directory that counts the references to an upload. The directory has one empty
    * file for each cloned session that shares the upload.
    */
   private static final String SHARED = ".shared";
@@ -67,14 +67,14 @@ final class SessionUploads {
   private static final String TOTAL_LIMIT = "spark.libra.uploads.maxTotal";
 
   private final SessionHolder holder;
-  private final SharedFolder folder;
+  private final SharedDirectory directory;
 
   /** The names of the uploads that have not been stored yet. */
   private final Set<String> noted = ConcurrentHashMap.newKeySet();
 
   SessionUploads(SessionHolder holder) {
     this.holder = holder;
-    folder = new SharedFolder(holder);
+    directory = new SharedDirectory(holder);
   }
 
   void note(AddArtifactsRequest request) {
@@ -110,9 +110,9 @@ final class SessionUploads {
       ofSession += upload.bytes();
     }
     checkLimit(ofSession, SESSION_LIMIT, "1g");
-    Path all = folder.path(FOLDER);
+    Path all = directory.path(DIRECTORY);
     long ofAll =
-        folder.files(all).exists(all) ? folder.files(all).getContentSummary(all).getLength() : 0;
+        directory.files(all).exists(all) ? directory.files(all).getContentSummary(all).getLength() : 0;
     checkLimit(ofAll + bytes, TOTAL_LIMIT, "100g");
   }
 
@@ -140,7 +140,7 @@ final class SessionUploads {
 
   /**
    * Opens an uploaded artifact. Uploaded DataFrame rows come from Spark's block manager, and all
-   * other artifacts from the session's artifact folder.
+   * other artifacts from the session's artifact directory.
    */
   private InputStream open(String name) throws IOException {
     ArtifactManager artifacts = holder.artifactManager();
@@ -163,10 +163,10 @@ final class SessionUploads {
   private String save(InputStream data) throws IOException, GeneralSecurityException {
     byte[] key = new byte[KEY_BYTES];
     new SecureRandom().nextBytes(key);
-    Path file = new Path(folder.path(FOLDER), UUID.randomUUID().toString());
+    Path file = new Path(directory.path(DIRECTORY), UUID.randomUUID().toString());
 
     try (OutputStream out =
-        new CipherOutputStream(folder.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
+        new CipherOutputStream(directory.files(file).create(file), cipher(Cipher.ENCRYPT_MODE, key))) {
       return Json.write(new Upload(data.transferTo(out), file.toString(), key));
     }
   }
@@ -183,13 +183,13 @@ final class SessionUploads {
     Path file = new Path(upload.file());
     Cipher cipher = cipher(Cipher.DECRYPT_MODE, upload.key());
     java.nio.file.Path copy = Files.createTempFile("upload", "");
-    try (InputStream data = new CipherInputStream(folder.files(file).open(file), cipher)) {
+    try (InputStream data = new CipherInputStream(directory.files(file).open(file), cipher)) {
       Files.copy(data, copy, StandardCopyOption.REPLACE_EXISTING);
     }
     int fragment = name.indexOf('#');
     Option<String> unpackedAs =
         fragment < 0 ? Option.empty() : Option.apply(name.substring(fragment + 1));
-    // addArtifact moves the temporary file into the session's artifact folder.
+    // addArtifact moves the temporary file into the session's artifact directory.
     holder.addArtifact(java.nio.file.Path.of(withoutFragment(name)), copy, unpackedAs);
     Files.deleteIfExists(copy);
   }
@@ -197,7 +197,7 @@ final class SessionUploads {
   /** Increments the reference count of an upload that a cloned session shares with its original. */
   void share(Upload upload) throws IOException {
     Path reference = new Path(upload.file() + SHARED, UUID.randomUUID().toString());
-    folder.files(reference).create(reference).close();
+    directory.files(reference).create(reference).close();
   }
 
   /** Deletes the files of a session that has ended, unless another session needs them. */
@@ -217,7 +217,7 @@ final class SessionUploads {
    * deleted, which only wastes space.
    */
   private void release(Path file) throws IOException {
-    FileSystem files = folder.files(file);
+    FileSystem files = directory.files(file);
     Path references = file.suffix(SHARED);
     if (files.exists(references)) {
       for (FileStatus reference : files.listStatus(references)) {
@@ -230,7 +230,7 @@ final class SessionUploads {
     files.delete(file, false);
   }
 
-  /** Removes the part after {@code #}, which is the folder to unpack an archive into. */
+  /** Removes the part after {@code #}, which is the directory to unpack an archive into. */
   private static String withoutFragment(String name) {
     int fragment = name.indexOf('#');
     return fragment < 0 ? name : name.substring(0, fragment);

@@ -11,9 +11,9 @@ import org.apache.commons.lang3.StringUtils;
 import org.apache.hadoop.fs.GlobExpander;
 import org.apache.hadoop.fs.Path;
 
-/** Finds the folders that contain all matches of a glob pattern, without listing any folder. */
+/** Finds the directories that contain all matches of a glob pattern, without listing any directory. */
 public final class Globs {
-  /** With more alternatives than this, the folder above them counts. */
+  /** With more alternatives than this, the directory above them counts. */
   private static final int MAX_ROOTS = 10_000;
 
   private static final Pattern ESCAPE = Pattern.compile("(?s)\\\\(.)");
@@ -28,7 +28,7 @@ public final class Globs {
    * Returns the part of an absolute path before its first wildcard, once for each alternative in
    * braces.
    *
-   * @throws IOException if the pattern is not valid, or hides a step to a parent folder
+   * @throws IOException if the pattern is not valid, or hides a step to a parent directory
    */
   public static List<Path> roots(Path pattern) throws IOException {
     URI url = pattern.toUri();
@@ -36,7 +36,7 @@ public final class Globs {
     // Like Hadoop, first expand the braces that contain slashes.
     for (String flat : GlobExpander.expand(url.getPath())) {
       if (List.of(unescaped(flat).split("/")).contains("..")) {
-        throw new IOException("the pattern leaves its folder");
+        throw new IOException("the pattern leaves its directory");
       }
       for (String root : roots(flat)) {
         roots.add(new Path(url.getScheme(), url.getAuthority(), root.isEmpty() ? "/" : root));

@@ -43,7 +43,7 @@ public record Source(String name, SourceAdapter adapter) {
           "rate", SourceAdapter.WITHOUT_DATA,
           "rate-micro-batch", SourceAdapter.WITHOUT_DATA);
 
-  /** The formats without an adapter whose tables keep their data in the table's folder. */
+  /** The formats without an adapter whose tables keep their data in the table's directory. */
   private static final Set<String> OTHER_TABLE_FORMATS = Set.of("hive", "hudi", "paimon");
 
   /** A lookup searches all jars, and each schema name in a query needs one. */
@@ -131,7 +131,7 @@ public record Source(String name, SourceAdapter adapter) {
   }
 
   /**
-   * Returns whether a table of this source has its data in its folder, or at a URL in its options.
+   * Returns whether a table of this source has its data in its directory, or at a URL in its options.
    */
   public boolean hasKnownLocation() {
     return switch (adapter) {

@@ -113,7 +113,7 @@ public enum SourceAdapter {
   }
 
   /**
-   * Returns the options that cannot point a table at other data, if the data is not in its folder.
+   * Returns the options that cannot point a table at other data, if the data is not in its directory.
    */
   public List<String> harmlessOptions() {
     return this == JDBC ? JDBC_OPTIONS : this == KAFKA ? KAFKA_OPTIONS : List.of();

@@ -12,11 +12,11 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.locks.LockRegistryClient;
 import org.libra.spark.tables.ClusterLock;
-import org.libra.spark.tables.Folders;
+import org.libra.spark.tables.Directories;
 import org.sparkproject.guava.collect.MapMaker;
 
 /**
- * Keeps all other streaming queries from a checkpoint folder. As for a commit, no timeout frees the
+ * Keeps all other streaming queries from a checkpoint directory. As for a commit, no timeout frees the
  * lock. Unlike a {@link ClusterLock}, it refuses a second user, and any thread can release it.
  */
 final class CheckpointLock {
@@ -38,11 +38,11 @@ final class CheckpointLock {
    * Takes the lock, or fails with {@code LIBRA_CHECKPOINT_IN_USE}. Waits while no coordinator
    * answers. Call {@link #release} also after a failure.
    *
-   * @param folder the qualified path of the checkpoint
+   * @param directory the qualified path of the checkpoint
    */
-  void take(String folder) throws IOException {
-    // With its last slash, the name would also lock the checkpoints of others below the folder.
-    String name = PREFIX + Folders.nameInRegistry(new Path(folder)).replaceFirst("/+$", "");
+  void take(String directory) throws IOException {
+    // With its last slash, the name would also lock the checkpoints of others below the directory.
+    String name = PREFIX + Directories.nameInRegistry(new Path(directory)).replaceFirst("/+$", "");
     if (name.getBytes(StandardCharsets.UTF_8).length > ClusterLock.MAX_NAME_BYTES) {
       throw new IOException(
           "cannot lock a checkpointLocation of more than "
@@ -54,13 +54,13 @@ final class CheckpointLock {
         () -> {
           Semaphore permit = IN_PROCESS.computeIfAbsent(name, it -> new Semaphore(1));
           if (!permit.tryAcquire(GRACE_NANOS, TimeUnit.NANOSECONDS)) {
-            throw inUse(folder);
+            throw inUse(directory);
           }
           inProcess = permit;
           if (registry != null) {
             inRegistry = registry.requestLock(name, true);
             if (!inRegistry.tryAcquire(GRACE_NANOS)) {
-              throw inUse(folder);
+              throw inUse(directory);
             }
             registry.awaitGrant(List.of(inRegistry), null);
           }
@@ -68,12 +68,12 @@ final class CheckpointLock {
   }
 
   /** The error names no holder, because that may be another user. */
-  private static RuntimeException inUse(String folder) {
+  private static RuntimeException inUse(String directory) {
     return Errors.raise(
         "LIBRA_CHECKPOINT_IN_USE",
         "55006",
         "Another streaming query uses the checkpoint "
-            + folder
+            + directory
             + ". Stop that query, or choose another checkpointLocation. If its Spark process has"
             + " died, an operator can help: libra admin locks list");
   }

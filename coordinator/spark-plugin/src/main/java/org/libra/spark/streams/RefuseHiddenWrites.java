@@ -14,7 +14,7 @@ import org.libra.spark.compat.CallStack;
 import org.libra.spark.tables.AddTableLocks;
 
 /**
- * Refuses to add files to a folder that a streaming query has written. Queries read only the files
+ * Refuses to add files to a directory that a streaming query has written. Queries read only the files
  * in the stream's log {@code _spark_metadata}, so nobody would see the new rows.
  */
 public record RefuseHiddenWrites(SparkSession session) implements PlanRule {

@@ -9,7 +9,7 @@ import org.apache.spark.sql.execution.datasources.HadoopFsRelation;
 import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.compat.CallStack;
 import org.libra.spark.compat.TableFormats;
-import org.libra.spark.tables.Folders;
+import org.libra.spark.tables.Directories;
 import scala.jdk.javaapi.CollectionConverters;
 import scala.jdk.javaapi.OptionConverters;
 
@@ -26,7 +26,7 @@ public final class StreamedFiles {
   }
 
   /**
-   * Returns the files that a micro-batch reads in the name of a table, but outside its folder. The
+   * Returns the files that a micro-batch reads in the name of a table, but outside its directory. The
    * list of files comes from the checkpoint, which may be that of another source.
    */
   public static List<String> outsideOfTable(LogicalRelation relation) {
@@ -35,9 +35,9 @@ public final class StreamedFiles {
         || TableFormats.isDeltaObject(files.location())) {
       return List.of();
     }
-    Path folder = new Path(relation.catalogTable().get().location());
+    Path directory = new Path(relation.catalogTable().get().location());
     return CollectionConverters.asJava(files.location().rootPaths()).stream()
-        .filter(file -> !Folders.isSameOrAncestor(folder, file))
+        .filter(file -> !Directories.isSameOrAncestor(directory, file))
         .map(Path::toString)
         .toList();
   }
@@ -47,8 +47,8 @@ public final class StreamedFiles {
     return option(source, "cleanSource").filter(mode -> !mode.equalsIgnoreCase("off")).isPresent();
   }
 
-  /** Returns the folder to which a stream moves the files that it has read. */
-  public static Optional<String> archiveFolder(DataSource source) {
+  /** Returns the directory to which a stream moves the files that it has read. */
+  public static Optional<String> archiveDirectory(DataSource source) {
     return option(source, "sourceArchiveDir");
   }
 

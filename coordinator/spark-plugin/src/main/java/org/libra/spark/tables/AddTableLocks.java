@@ -41,7 +41,7 @@ import scala.jdk.javaapi.CollectionConverters;
  * Finds the locks that a statement needs, and wraps the statement in a {@link LockedCommand}.
  * Statements that replace, create or drop the same table then run one after the other.
  *
- * <p>An INSERT into an unpartitioned table needs no lock, because {@code JobFolderCommitProtocol}
+ * <p>An INSERT into an unpartitioned table needs no lock, because {@code JobDirectoryCommitProtocol}
  * isolates it, and checks at the commit that the table is still the same. An INSERT into a
  * partitioned table takes a shared lock, because other statements drop partitions from the catalog.
  * So does an INSERT into a Hive table, because Hive's writer takes no lock for its commit.
@@ -117,10 +117,10 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     } else if (name.equals(SparkClasses.HIVE_INSERT_COMMAND)) {
       addHiveInsert(command, fields(command, CatalogTable.class).get(0), locked);
     } else if (name.equals(SparkClasses.HIVE_INSERT_DIRECTORY_COMMAND)) {
-      Path folder =
+      Path directory =
           new Path(fields(command, CatalogStorageFormat.class).get(0).locationUri().get());
-      locked.needs(folder.toString(), true);
-      locked.changes(folder);
+      locked.needs(directory.toString(), true);
+      locked.changes(directory);
     } else if (command instanceof RefreshResource refresh) {
       locked.changes(new Path(refresh.path()));
     } else if (SparkClasses.CREATE_TABLE_COMMANDS.contains(name)) {
@@ -160,7 +160,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
   }
 
   /**
-   * Adds the locks for an INSERT that uses Hive's writer. That writer empties a partition's folder
+   * Adds the locks for an INSERT that uses Hive's writer. That writer empties a partition's directory
    * if the partition is not in the catalog yet. So even an append could delete another statement's
    * new files.
    */
@@ -189,7 +189,7 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
     }
     addTable(table.identifier(), true, locked);
     Option<URI> location = table.storage().locationUri();
-    // Spark needs an empty folder for a managed table, and for CREATE TABLE AS with a LOCATION.
+    // Spark needs an empty directory for a managed table, and for CREATE TABLE AS with a LOCATION.
     // Register the table, so that files left by a crashed attempt are deleted first.
     if (location.isEmpty() || mode.contains(SaveMode.ErrorIfExists)) {
       locked.creates(table.identifier(), location);
@@ -207,10 +207,10 @@ public record AddTableLocks(SparkSession session) implements PlanRule {
         || table.storage().locationUri().isEmpty()) {
       return;
     }
-    Path folder = new Path(table.location());
+    Path directory = new Path(table.location());
     for (LogicalPlan node : Plans.allNodes(query)) {
       FileIndex list = RefreshFileLists.listOf(node);
-      if (list != null && list.rootPaths().exists(root -> Folders.isSameOrAncestor(folder, root))) {
+      if (list != null && list.rootPaths().exists(root -> Directories.isSameOrAncestor(directory, root))) {
         throw Errors.throwUnchecked(
             (Exception) QueryCompilationErrors.cannotOverwriteTableThatIsBeingReadFromError(name));
       }

@@ -22,8 +22,8 @@ import scala.jdk.javaapi.CollectionConverters;
 /**
  * Finds out what an INSERT of Hive's writer has done to the files of its table.
  *
- * <p>That writer commits into a staging folder. Then Hive moves the files without a hook for the
- * plug-in. So this class lists the target folders before the move, and again afterwards. It lists
+ * <p>That writer commits into a staging directory. Then Hive moves the files without a hook for the
+ * plug-in. So this class lists the target directories before the move, and again afterwards. It lists
  * only the partitions that get rows.
  */
 final class HiveInsert {
@@ -32,7 +32,7 @@ final class HiveInsert {
   private final Map<String, String> staticPartitions = new HashMap<>();
   private final boolean overwrites;
 
-  /** Each folder that Hive may write, with the values of its partition. */
+  /** Each directory that Hive may write, with the values of its partition. */
   private final Map<Path, Map<String, String>> targets = new HashMap<>();
 
   /** The path, size and time of each file in {@link #targets}; null until the rows are staged. */
@@ -52,13 +52,13 @@ final class HiveInsert {
                 column, value == null ? ExternalCatalogUtils.DEFAULT_PARTITION_NAME() : value));
   }
 
-  /** Call this when the new files are in the folder {@code staging}, before Hive moves them. */
+  /** Call this when the new files are in the directory {@code staging}, before Hive moves them. */
   void listTargets(Path staging, Configuration conf) throws IOException {
     addTargets(staging.getFileSystem(conf), staging, staticPartitions);
     try {
       filesBefore = targetFiles(conf);
     } catch (AccessControlException | AccessDeniedException unreadable) {
-      // Hive can append to a folder that it may not list. A failure then has an unknown outcome.
+      // Hive can append to a directory that it may not list. A failure then has an unknown outcome.
       if (overwrites) {
         throw unreadable;
       }
@@ -82,28 +82,28 @@ final class HiveInsert {
     if (!overwrites || filesBefore == null || filesBefore.isEmpty()) {
       return;
     }
-    for (Path folder : targets.keySet()) {
+    for (Path directory : targets.keySet()) {
       Set<String> files = new HashSet<>();
-      addFiles(folder.getFileSystem(conf), folder, files);
+      addFiles(directory.getFileSystem(conf), directory, files);
       if (!Collections.disjoint(files, filesBefore)
-          && presentFolder(targets.get(folder)).contains(folder)) {
+          && presentDirectory(targets.get(directory)).contains(directory)) {
         throw new IOException(
             "Hive's writer could not delete the old files in "
-                + folder
+                + directory
                 + ", so the table has old and new rows. Repeat the OVERWRITE");
       }
     }
   }
 
-  /** The staging folder has one level of folders for each dynamic partition column. */
+  /** The staging directory has one level of directories for each dynamic partition column. */
   private void addTargets(FileSystem fs, Path staged, Map<String, String> partition)
       throws IOException {
     Option<String> column = table.partitionColumnNames().find(it -> !partition.containsKey(it));
     if (column.isEmpty()) {
-      addFoldersOf(partition);
+      addDirectoriesOf(partition);
       return;
     }
-    for (FileStatus entry : Folders.list(fs, staged)) {
+    for (FileStatus entry : Directories.list(fs, staged)) {
       String[] columnAndValue = entry.getPath().getName().split("=", 2);
       if (entry.isDirectory() && columnAndValue.length == 2) {
         Map<String, String> inner = new HashMap<>(partition);
@@ -113,21 +113,21 @@ final class HiveInsert {
     }
   }
 
-  /** Hive writes into the partition's present folder, or moves the partition to its default one. */
-  private void addFoldersOf(Map<String, String> partition) {
-    Path folder = new Path(table.location());
+  /** Hive writes into the partition's present directory, or moves the partition to its default one. */
+  private void addDirectoriesOf(Map<String, String> partition) {
+    Path directory = new Path(table.location());
     for (String column : CollectionConverters.asJava(table.partitionColumnNames())) {
       String name = column.toLowerCase(Locale.ROOT);
-      folder =
+      directory =
           new Path(
-              folder, ExternalCatalogUtils.getPartitionPathString(name, partition.get(column)));
+              directory, ExternalCatalogUtils.getPartitionPathString(name, partition.get(column)));
     }
-    targets.put(folder, partition);
-    presentFolder(partition).foreach(it -> targets.put(it, partition));
+    targets.put(directory, partition);
+    presentDirectory(partition).foreach(it -> targets.put(it, partition));
   }
 
-  /** Returns the folder that queries read; none if the partition does not exist. */
-  private Option<Path> presentFolder(Map<String, String> partition) {
+  /** Returns the directory that queries read; none if the partition does not exist. */
+  private Option<Path> presentDirectory(Map<String, String> partition) {
     if (partition.isEmpty()) {
       return Option.apply(new Path(table.location()));
     }
@@ -145,10 +145,10 @@ final class HiveInsert {
     return files;
   }
 
-  private static void addFiles(FileSystem fs, Path folder, Set<String> files) throws IOException {
-    for (FileStatus entry : Folders.list(fs, folder)) {
+  private static void addFiles(FileSystem fs, Path directory, Set<String> files) throws IOException {
+    for (FileStatus entry : Directories.list(fs, directory)) {
       Path path = entry.getPath();
-      if (Folders.isHidden(path.getName())) {
+      if (Directories.isHidden(path.getName())) {
         continue;
       }
       if (entry.isDirectory()) {

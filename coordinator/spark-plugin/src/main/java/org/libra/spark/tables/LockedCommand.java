@@ -71,13 +71,13 @@ public final class LockedCommand implements ExternalCommandRunner {
    */
   private final Set<TableIdentifier> changedTables = new HashSet<>();
 
-  private final Set<Path> changedFolders = new HashSet<>();
+  private final Set<Path> changedDirectories = new HashSet<>();
 
   /** Tables that the statement may create, each with its LOCATION if one is given. */
   private final Map<TableIdentifier, Option<URI>> created = new HashMap<>();
 
-  /** The folders of the tables that the statement creates and that do not exist yet. */
-  private final Set<Path> newFolders = new HashSet<>();
+  /** The directories of the tables that the statement creates and that do not exist yet. */
+  private final Set<Path> newDirectories = new HashSet<>();
 
   /** The metadata of the statement's target tables, as it was when the statement was planned. */
   private final List<CatalogTable> assumed = new ArrayList<>();
@@ -113,10 +113,10 @@ public final class LockedCommand implements ExternalCommandRunner {
     hiveInsert = AddTableLocks.commands(plan).size() == 1 ? insert : null;
   }
 
-  /** Call this when a job of the statement has moved its files into the given folder. */
-  public void afterJobCommit(Path folder, Configuration conf) throws IOException {
+  /** Call this when a job of the statement has moved its files into the given directory. */
+  public void afterJobCommit(Path directory, Configuration conf) throws IOException {
     if (hiveInsert != null) {
-      hiveInsert.listTargets(folder, conf);
+      hiveInsert.listTargets(directory, conf);
     }
   }
 
@@ -124,13 +124,13 @@ public final class LockedCommand implements ExternalCommandRunner {
     changedTables.add(table);
   }
 
-  void changes(Path folder) {
-    changedFolders.add(folder);
+  void changes(Path directory) {
+    changedDirectories.add(directory);
   }
 
   /**
    * Records that the statement may create this table, so that leftovers of a crashed attempt are
-   * removed from its folder first.
+   * removed from its directory first.
    */
   void creates(TableIdentifier table, Option<URI> location) {
     created.put(table, location);
@@ -185,7 +185,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     return needed.isEmpty()
         && assumed.isEmpty()
         && changedTables.isEmpty()
-        && changedFolders.isEmpty();
+        && changedDirectories.isEmpty();
   }
 
   /**
@@ -219,15 +219,15 @@ public final class LockedCommand implements ExternalCommandRunner {
     WriteGate.awaitGrant(ClusterLock.inRegistry(locks), WriteGate.NO_RECEIPT);
   }
 
-  /** Tells readers that the running statement changes a folder outside of the commit protocol. */
-  public void changesFromNowOn(Path folder) {
+  /** Tells readers that the running statement changes a directory outside of the commit protocol. */
+  public void changesFromNowOn(Path directory) {
     runAfterStatement(
-        TableVersions.beginChange(Set.of(folder), session.sessionState().newHadoopConf()));
+        TableVersions.beginChange(Set.of(directory), session.sessionState().newHadoopConf()));
   }
 
-  /** Returns whether the statement creates a new table in this folder. */
-  public boolean createsTableIn(Path folder) {
-    return newFolders.contains(folder);
+  /** Returns whether the statement creates a new table in this directory. */
+  public boolean createsTableIn(Path directory) {
+    return newDirectories.contains(directory);
   }
 
   /**
@@ -272,9 +272,9 @@ public final class LockedCommand implements ExternalCommandRunner {
   }
 
   private void run(Configuration conf) throws IOException {
-    Set<Path> changed = folders();
-    for (Path folder : changedFolders) {
-      changed.add(folder.getFileSystem(conf).makeQualified(folder));
+    Set<Path> changed = directories();
+    for (Path directory : changedDirectories) {
+      changed.add(directory.getFileSystem(conf).makeQualified(directory));
     }
     removeFilesOfDeadWriters(conf);
     if (needsGrantAtOnce) {
@@ -296,44 +296,44 @@ public final class LockedCommand implements ExternalCommandRunner {
 
   /**
    * Removes the files of an earlier attempt to create a table, if the server died during that
-   * attempt. Spark refuses to create a table in a folder that is not empty.
+   * attempt. Spark refuses to create a table in a directory that is not empty.
    */
   private void removeFilesOfDeadWriters(Configuration conf) throws IOException {
     for (Map.Entry<TableIdentifier, Option<URI>> table : created.entrySet()) {
       if (catalog().tableExists(table.getKey())) {
         continue;
       }
-      Path folder =
+      Path directory =
           new Path(table.getValue().getOrElse(() -> catalog().defaultTablePath(table.getKey())));
-      FileSystem fs = folder.getFileSystem(conf);
+      FileSystem fs = directory.getFileSystem(conf);
       // Keep the files if the statement specifies a LOCATION that contains a _SUCCESS file. They
       // may be another table's data.
       boolean mayBeInUse =
-          table.getValue().isDefined() && fs.exists(new Path(folder, JobFolder.SUCCESS));
-      if (!mayBeInUse && JobFolder.hasOnlyUnfinishedJobs(fs, folder)) {
+          table.getValue().isDefined() && fs.exists(new Path(directory, JobDirectory.SUCCESS));
+      if (!mayBeInUse && JobDirectory.hasOnlyUnfinishedJobs(fs, directory)) {
         WriteGate.awaitGrantForLocks(ClusterLock.inRegistry(held));
-        LOG.warn("removing {}: it contains only files from unfinished writes", folder);
-        fs.delete(folder, true);
+        LOG.warn("removing {}: it contains only files from unfinished writes", directory);
+        fs.delete(directory, true);
       }
-      newFolders.add(fs.makeQualified(folder));
+      newDirectories.add(fs.makeQualified(directory));
     }
   }
 
   /**
-   * Returns the folder of each changed table. A table that does not exist yet gets its default
+   * Returns the directory of each changed table. A table that does not exist yet gets its default
    * location in the warehouse.
    */
-  private Set<Path> folders() {
-    Set<Path> folders = new HashSet<>();
+  private Set<Path> directories() {
+    Set<Path> directories = new HashSet<>();
     for (TableIdentifier name : changedTables) {
       CatalogTable table = TableEntries.load(name, session);
       if (table != null) {
-        table.storage().locationUri().foreach(folder -> folders.add(new Path(folder)));
+        table.storage().locationUri().foreach(directory -> directories.add(new Path(directory)));
       } else if (name.database().forall(catalog()::databaseExists)) {
-        folders.add(new Path(catalog().defaultTablePath(name)));
+        directories.add(new Path(catalog().defaultTablePath(name)));
       }
     }
-    return folders;
+    return directories;
   }
 
   private SessionCatalog catalog() {
@@ -344,7 +344,7 @@ public final class LockedCommand implements ExternalCommandRunner {
     if (!session.conf().get("spark.sql.catalogImplementation").equals("hive")) {
       return ClusterLock.takeInProcess(table, isExclusive);
     }
-    // The registry treats a lock name that ends with a slash as a folder. A partition value can end
+    // The registry treats a lock name that ends with a slash as a directory. A partition value can end
     // with a slash too, so append a dot in that case.
     String name = table.endsWith("/") ? table + "." : table;
     return ClusterLock.take(name, isExclusive);

@@ -18,10 +18,10 @@ import scala.collection.immutable.Map;
 import scala.jdk.javaapi.CollectionConverters;
 
 /**
- * Tells {@code JobFolderCommitProtocol} the save mode of each write.
+ * Tells {@code JobDirectoryCommitProtocol} the save mode of each write.
  *
- * <p>Spark applies the mode before the job begins, depending on whether the folder exists at that
- * time. So two concurrent writes into a new folder would both add their files, whatever their mode.
+ * <p>Spark applies the mode before the job begins, depending on whether the directory exists at that
+ * time. So two concurrent writes into a new directory would both add their files, whatever their mode.
  * The commit applies the mode again, under its lock.
  */
 public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
@@ -31,31 +31,31 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
    */
   private static final String OPTION = "libra.save-mode";
 
-  /** The write option that carries the folder of the static partitions, relative to the table. */
+  /** The write option that carries the directory of the static partitions, relative to the table. */
   private static final String PARTITION_OPTION = "libra.static-partitions";
 
   private static final String HAS_PARTITIONS_OPTION = "libra.has-partitions";
 
   /**
-   * Returns the save mode to apply at commit if the folder has files. Dynamic partition overwrites
+   * Returns the save mode to apply at commit if the directory has files. Dynamic partition overwrites
    * get {@code Append}, so that other partitions survive.
    */
   public static SaveMode saveModeOf(Configuration job) {
     return job.getEnum(OPTION, SaveMode.Append);
   }
 
-  /** Returns false if the job is known to write no partition folders. */
+  /** Returns false if the job is known to write no partition directories. */
   public static boolean mayHavePartitions(Configuration job) {
     return job.getBoolean(HAS_PARTITIONS_OPTION, true);
   }
 
   /**
-   * Returns the folder that an overwrite replaces: the static partition's folder if there is one,
-   * or else the table's folder.
+   * Returns the directory that an overwrite replaces: the static partition's directory if there is one,
+   * or else the table's directory.
    */
-  public static Path replacedFolder(Path table, Configuration job) {
+  public static Path replacedDirectory(Path table, Configuration job) {
     String partitions = Objects.requireNonNullElse(job.getRaw(PARTITION_OPTION), "");
-    return partitions.isEmpty() ? table : Folders.child(table, partitions.substring(1));
+    return partitions.isEmpty() ? table : Directories.child(table, partitions.substring(1));
   }
 
   @Override
@@ -108,19 +108,19 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
     if (write.dynamicPartitionOverwrite() || write.ifPartitionNotExists()) {
       return SaveMode.Append;
     }
-    // CREATE TABLE AS checks once that its folder is empty, and then overwrites it. Use
+    // CREATE TABLE AS checks once that its directory is empty, and then overwrites it. Use
     // ErrorIfExists at commit instead, so that files written by others since that check are not
     // deleted.
     LockedCommand command = LockedCommand.current();
-    boolean needsEmptyFolder =
+    boolean needsEmptyDirectory =
         command != null
             && command.createsTableIn(write.outputPath())
             && !session.sessionState().conf().allowNonEmptyLocationInCTAS();
-    return needsEmptyFolder ? SaveMode.ErrorIfExists : write.mode();
+    return needsEmptyDirectory ? SaveMode.ErrorIfExists : write.mode();
   }
 
   /**
-   * Returns whether the output folder holds only the files of unfinished jobs, and the save mode is
+   * Returns whether the output directory holds only the files of unfinished jobs, and the save mode is
    * ErrorIfExists or Ignore. Spark would then refuse or skip the write, although there is no data.
    */
   private boolean isBlockedByUnfinishedJobs(InsertIntoHadoopFsRelationCommand write) {
@@ -128,13 +128,13 @@ public record PassSaveModeToCommit(SparkSession session) implements PlanRule {
       return false;
     }
     try {
-      Path folder = write.outputPath();
+      Path directory = write.outputPath();
       FileSystem fs =
-          folder.getFileSystem(session.sessionState().newHadoopConfWithOptions(write.options()));
-      return !JobFolder.hasCommittedFiles(fs, folder)
-          && JobFolder.hasOnlyUnfinishedJobs(fs, folder);
+          directory.getFileSystem(session.sessionState().newHadoopConfWithOptions(write.options()));
+      return !JobDirectory.hasCommittedFiles(fs, directory)
+          && JobDirectory.hasOnlyUnfinishedJobs(fs, directory);
     } catch (IOException error) {
-      // Leave the write unchanged. Spark accesses the same folder, and will report the I/O error.
+      // Leave the write unchanged. Spark accesses the same directory, and will report the I/O error.
       return false;
     }
   }

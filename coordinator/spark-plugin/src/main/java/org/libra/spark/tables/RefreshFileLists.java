@@ -172,10 +172,10 @@ public final class RefreshFileLists implements PlanRule {
     if (table != null && TableSettings.cachesFileLists() && CallStack.isInRefreshTable()) {
       // Bump the version of the default location too. If the table has moved, other sessions may
       // still have it cached with that location.
-      Set<Path> folders = new HashSet<>();
-      folders.add(new Path(session.sessionState().catalog().defaultTablePath(table.identifier())));
-      table.storage().locationUri().foreach(folder -> folders.add(new Path(folder)));
-      TableVersions.runAndBumpVersions(folders, session.sessionState().newHadoopConf(), () -> {});
+      Set<Path> directories = new HashSet<>();
+      directories.add(new Path(session.sessionState().catalog().defaultTablePath(table.identifier())));
+      table.storage().locationUri().foreach(directory -> directories.add(new Path(directory)));
+      TableVersions.runAndBumpVersions(directories, session.sessionState().newHadoopConf(), () -> {});
     }
   }
 
@@ -187,7 +187,7 @@ public final class RefreshFileLists implements PlanRule {
   }
 
   /**
-   * For a read by path, throws if the folder's partition columns have changed since planning. Spark
+   * For a read by path, throws if the directory's partition columns have changed since planning. Spark
    * would otherwise return values under the wrong name, or read them as the wrong type.
    */
   private void checkPartitionColumns(LogicalPlan node) {
@@ -206,7 +206,7 @@ public final class RefreshFileLists implements PlanRule {
   }
 
   /**
-   * Returns whether a file source reads the right values from a folder with these partition
+   * Returns whether a file source reads the right values from a directory with these partition
    * columns.
    */
   private boolean fits(LogicalPlan node, StructType partitions) {
@@ -248,7 +248,7 @@ public final class RefreshFileLists implements PlanRule {
   }
 
   /**
-   * Refreshes the file list of a node, and returns true. If its folder or table is gone, this keeps
+   * Refreshes the file list of a node, and returns true. If its directory or table is gone, this keeps
    * the old list and returns false. A read then fails as in plain Spark, instead of returning no
    * rows.
    */
@@ -268,7 +268,7 @@ public final class RefreshFileLists implements PlanRule {
   }
 
   /**
-   * Returns whether the catalog still has this table at the same location. If so, a missing folder
+   * Returns whether the catalog still has this table at the same location. If so, a missing directory
    * just means that the table is empty.
    */
   private static boolean isStillInCatalog(CatalogTable table, SparkSession session) {
@@ -276,12 +276,12 @@ public final class RefreshFileLists implements PlanRule {
     return present != null && present.storage().locationUri().equals(table.storage().locationUri());
   }
 
-  private static boolean isGone(Path folder, SparkSession session) {
+  private static boolean isGone(Path directory, SparkSession session) {
     try {
-      return !folder.getFileSystem(session.sessionState().newHadoopConf()).exists(folder);
+      return !directory.getFileSystem(session.sessionState().newHadoopConf()).exists(directory);
     } catch (IOException error) {
-      // Assume that the folder exists, because this check may lack credentials that the FileIndex
-      // has. If the folder is really unreadable, the listing fails later.
+      // Assume that the directory exists, because this check may lack credentials that the FileIndex
+      // has. If the directory is really unreadable, the listing fails later.
       return false;
     }
   }

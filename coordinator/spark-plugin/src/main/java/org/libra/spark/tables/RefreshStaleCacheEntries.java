@@ -70,7 +70,7 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
   /** The lock that a thread holds while it replaces cache entries. */
   static final Object REBUILD = new Object();
 
-  /** The fingerprint of a source whose folder or table no longer exists. */
+  /** The fingerprint of a source whose directory or table no longer exists. */
   private static final String GONE = "gone";
 
   /** An entry of the cache, and the current fingerprints of its sources. */
@@ -229,11 +229,11 @@ public record RefreshStaleCacheEntries(SparkSession session) implements PlanRule
   }
 
   private static long hash(URI location, int partition, Configuration conf) throws IOException {
-    Path folder = new Path(location);
-    FileSystem fs = folder.getFileSystem(conf);
+    Path directory = new Path(location);
+    FileSystem fs = directory.getFileSystem(conf);
     long sum = 0;
-    for (FileStatus entry : Folders.list(fs, folder)) {
-      if (!Folders.isHidden(entry.getPath().getName())) {
+    for (FileStatus entry : Directories.list(fs, directory)) {
+      if (!Directories.isHidden(entry.getPath().getName())) {
         sum +=
             entry.isDirectory()
                 ? hash(entry.getPath().toUri(), partition, conf)

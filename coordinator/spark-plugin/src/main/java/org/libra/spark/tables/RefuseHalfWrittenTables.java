@@ -75,15 +75,15 @@ public final class RefuseHalfWrittenTables implements PlanRule {
 
   private static boolean isAffected(LogicalPlan read, AbandonedCommit commit) throws IOException {
     CatalogTable table = RefreshFileLists.tableOf(read);
-    // A statement adds its partitions to the catalog after it has released the folder.
+    // A statement adds its partitions to the catalog after it has released the directory.
     if (table != null
         && commit.names().contains(("spark_catalog." + nameOf(table)).toLowerCase(Locale.ROOT))) {
       return true;
     }
     for (Path path : pathsOf(read)) {
-      String folder = Folders.nameInRegistry(path);
+      String directory = Directories.nameInRegistry(path);
       for (String name : commit.names()) {
-        if (name.endsWith("/") && (name.startsWith(folder) || folder.startsWith(name))) {
+        if (name.endsWith("/") && (name.startsWith(directory) || directory.startsWith(name))) {
           return true;
         }
       }
@@ -94,7 +94,7 @@ public final class RefuseHalfWrittenTables implements PlanRule {
   private static List<Path> pathsOf(LogicalPlan read) {
     List<Path> paths = new ArrayList<>();
     if (read instanceof HiveTableRelation table) {
-      table.tableMeta().storage().locationUri().foreach(folder -> paths.add(new Path(folder)));
+      table.tableMeta().storage().locationUri().foreach(directory -> paths.add(new Path(directory)));
     } else {
       paths.addAll(CollectionConverters.asJava(RefreshFileLists.listOf(read).rootPaths()));
     }

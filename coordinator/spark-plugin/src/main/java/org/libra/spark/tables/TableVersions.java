@@ -23,7 +23,7 @@ import org.apache.spark.sql.execution.datasources.LogicalRelation;
 import org.libra.spark.cancel.LockWaits;
 import org.libra.spark.common.DriverContext;
 import org.libra.spark.common.Errors;
-import org.libra.spark.locks.FolderVersions;
+import org.libra.spark.locks.DirectoryVersions;
 import org.libra.spark.locks.LockRegistries;
 import org.libra.spark.locks.LockRegistryClient;
 import org.slf4j.Logger;
@@ -42,7 +42,7 @@ public final class TableVersions {
    * A version of a table.
    *
    * @param since the {@link System#nanoTime} at which this server first saw the version
-   * @param coversAllFiles false if a partition lies outside of the table's folder. A write to such
+   * @param coversAllFiles false if a partition lies outside of the table's directory. A write to such
    *     a partition does not change the version
    */
   record Version(String name, long since, boolean coversAllFiles) {
@@ -54,7 +54,7 @@ public final class TableVersions {
     }
   }
 
-  /** The latest version that this server has seen, by table folder. */
+  /** The latest version that this server has seen, by table directory. */
   private static final Cache<Path, Version> SEEN =
       CacheBuilder.newBuilder().maximumSize(MAX_TABLES).build();
 
@@ -72,39 +72,39 @@ public final class TableVersions {
    * no reliable version. The caller must then list the files.
    */
   static Version of(LogicalPlan node, SparkSession session) {
-    Path folder = folder(node);
+    Path directory = directory(node);
     LockRegistryClient registry = LockRegistries.OF_PROCESS.current();
-    if (folder == null || registry == null) {
+    if (directory == null || registry == null) {
       return null;
     }
     try {
-      FolderVersions.Version inRegistry =
-          registry.versionOf(Folders.nameInRegistry(folder), DriverContext.operationStartNanos());
+      DirectoryVersions.Version inRegistry =
+          registry.versionOf(Directories.nameInRegistry(directory), DriverContext.operationStartNanos());
       if (inRegistry == null) {
         return null;
       }
       String name = inRegistry.registryId() + "-" + inRegistry.number();
-      Version version = SEEN.getIfPresent(folder);
+      Version version = SEEN.getIfPresent(directory);
       if (version == null || !version.name().equals(name)) {
         TableIdentifier table = ((LogicalRelation) node).catalogTable().get().identifier();
-        version = new Version(name, inRegistry.learnedAt(), hasAllFilesIn(folder, table, session));
-        SEEN.put(folder, version);
+        version = new Version(name, inRegistry.learnedAt(), hasAllFilesIn(directory, table, session));
+        SEEN.put(directory, version);
       }
       return version.coversAllFiles() ? version : null;
     } catch (InterruptedException cancelled) {
       throw Errors.throwUnchecked(cancelled);
     } catch (Exception error) {
       LOG.debug(
-          "cannot get the version of {}; each statement lists its files" + " again", folder, error);
+          "cannot get the version of {}; each statement lists its files" + " again", directory, error);
       return null;
     }
   }
 
   /**
-   * Returns the folder of the managed table that a plan node reads. Null for other nodes, and if
+   * Returns the directory of the managed table that a plan node reads. Null for other nodes, and if
    * table versions are turned off.
    */
-  static Path folder(LogicalPlan node) {
+  static Path directory(LogicalPlan node) {
     if (!TableSettings.cachesFileLists()
         || !(node instanceof LogicalRelation table
             && table.relation() instanceof HadoopFsRelation files)
@@ -112,31 +112,31 @@ public final class TableVersions {
       return null;
     }
     FileIndex list = files.location();
-    // Only tables that are read by listing a folder need a version. Formats such as Delta, and
+    // Only tables that are read by listing a directory need a version. Formats such as Delta, and
     // streaming file sinks, record their files in a log.
     boolean isListed = list instanceof InMemoryFileIndex || list instanceof CatalogFileIndex;
     return isListed && list.rootPaths().size() == 1 ? list.rootPaths().head() : null;
   }
 
-  static boolean hasAllFilesIn(Path folder, TableIdentifier table, SparkSession session)
+  static boolean hasAllFilesIn(Path directory, TableIdentifier table, SparkSession session)
       throws AnalysisException {
     SessionCatalog catalog = session.sessionState().catalog();
     // Read the partitions from the catalog, because the table may have been replaced since the plan
     // was made.
     CatalogTable present = catalog.getTableMetadata(table);
-    return folder.equals(new Path(present.location()))
+    return directory.equals(new Path(present.location()))
         && (present.partitionColumnNames().isEmpty()
             || catalog
                 .listPartitions(table, Option.empty())
                 .forall(
-                    partition -> Folders.isSameOrAncestor(folder, new Path(partition.location()))));
+                    partition -> Directories.isSameOrAncestor(directory, new Path(partition.location()))));
   }
 
   /**
-   * Runs an action that changes files in these folders, and gives the affected tables new versions.
+   * Runs an action that changes files in these directories, and gives the affected tables new versions.
    */
-  public static void runAndBumpVersions(Set<Path> folders, Configuration conf, Runnable change) {
-    Runnable end = beginChange(folders, conf);
+  public static void runAndBumpVersions(Set<Path> directories, Configuration conf, Runnable change) {
+    Runnable end = beginChange(directories, conf);
     try {
       change.run();
     } finally {
@@ -145,23 +145,23 @@ public final class TableVersions {
   }
 
   /** The first half of {@link #runAndBumpVersions}. Returns the action to run after the change. */
-  static Runnable beginChange(Set<Path> folders, Configuration conf) {
+  static Runnable beginChange(Set<Path> directories, Configuration conf) {
     LockRegistryClient registry =
-        folders.isEmpty() ? null : Errors.orThrow(() -> LockRegistries.OF_PROCESS.forWrite());
+        directories.isEmpty() ? null : Errors.orThrow(() -> LockRegistries.OF_PROCESS.forWrite());
     if (registry == null) {
       return CHANGES::incrementAndGet;
     }
     List<String> names = new ArrayList<>();
-    for (Path folder : folders) {
+    for (Path directory : directories) {
       names.add(
           Errors.orThrow(
               () ->
-                  Folders.nameInRegistry(
-                      folder.toUri().getScheme() == null
-                          ? folder.getFileSystem(conf).makeQualified(folder)
-                          : folder)));
+                  Directories.nameInRegistry(
+                      directory.toUri().getScheme() == null
+                          ? directory.getFileSystem(conf).makeQualified(directory)
+                          : directory)));
     }
-    LockRegistryClient.Lock announced = Errors.orThrow(() -> registry.announceFolderChanges(names));
+    LockRegistryClient.Lock announced = Errors.orThrow(() -> registry.announceDirectoryChanges(names));
     Runnable end =
         () -> {
           announced.release();

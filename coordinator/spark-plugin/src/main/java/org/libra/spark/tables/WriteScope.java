@@ -25,8 +25,8 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Finds the folder of the one table whose rows a write changes. Coordinators then keep the
- * shortcuts of other tables. In doubt there is no folder, and the write ends all shortcuts.
+ * Finds the directory of the one table whose rows a write changes. Coordinators then keep the
+ * shortcuts of other tables. In doubt there is no directory, and the write ends all shortcuts.
  */
 public final class WriteScope {
   private static final Logger LOG = LoggerFactory.getLogger(WriteScope.class);
@@ -35,34 +35,34 @@ public final class WriteScope {
 
   private WriteScope() {}
 
-  /** Returns the folder of a command as the registry names it, or "". */
+  /** Returns the directory of a command as the registry names it, or "". */
   public static String ofCommand(LogicalPlan command) {
     return orEmpty(() -> target(command));
   }
 
-  /** Returns the folder of a streaming query as the registry names it, or "". */
+  /** Returns the directory of a streaming query as the registry names it, or "". */
   public static String ofStream(WriteToStream stream) {
     return orEmpty(() -> target(stream));
   }
 
   /**
-   * Returns the name of a folder for readers and writers. Iceberg and streams keep paths as given.
+   * Returns the name of a directory for readers and writers. Iceberg and streams keep paths as given.
    */
-  public static String nameOf(Path folder) throws IOException {
-    URI uri = folder.toUri();
+  public static String nameOf(Path directory) throws IOException {
+    URI uri = directory.toUri();
     if (uri.getScheme() != null && (uri.getAuthority() != null || uri.getScheme().equals("file"))) {
-      return Folders.nameInRegistry(folder);
+      return Directories.nameInRegistry(directory);
     }
     Configuration hadoop = SparkSession.active().sessionState().newHadoopConf();
-    return Folders.nameInRegistry(folder.getFileSystem(hadoop).makeQualified(folder));
+    return Directories.nameInRegistry(directory.getFileSystem(hadoop).makeQualified(directory));
   }
 
   private static String orEmpty(Callable<Path> target) {
     try {
-      Path folder = target.call();
-      return folder == null ? "" : nameOf(folder);
+      Path directory = target.call();
+      return directory == null ? "" : nameOf(directory);
     } catch (Exception error) {
-      LOG.debug("cannot determine the target folder of a write", error);
+      LOG.debug("cannot determine the target directory of a write", error);
       return "";
     }
   }
@@ -71,12 +71,12 @@ public final class WriteScope {
     if (command instanceof InsertIntoHadoopFsRelationCommand insert) {
       return insert.outputPath();
     } else if (command instanceof RowLevelWrite write) {
-      return folderOf((LogicalPlan) write.originalTable());
+      return directoryOf((LogicalPlan) write.originalTable());
     } else if (command instanceof V2WriteCommand write) {
-      return folderOf((LogicalPlan) write.table());
+      return directoryOf((LogicalPlan) write.table());
     } else if (TableFormats.isDeltaObject(command)
         && DELTA_ROW_COMMANDS.contains(command.nodeName())) {
-      return folderOf(Reflection.<LogicalPlan>callGetterChain(command, "target"));
+      return directoryOf(Reflection.<LogicalPlan>callGetterChain(command, "target"));
     }
     return null;
   }
@@ -87,27 +87,27 @@ public final class WriteScope {
       return null;
     }
     return stream.sink() instanceof FileStreamSink files
-        ? new Path(PrivateMembers.folderOf(files))
-        : folderOf(stream.sink());
+        ? new Path(PrivateMembers.directoryOf(files))
+        : directoryOf(stream.sink());
   }
 
   private static boolean mayCleanSource(LogicalPlan leaf) {
     return leaf.productIterator().mkString().toLowerCase(Locale.ROOT).contains("cleansource");
   }
 
-  private static Path folderOf(LogicalPlan table) {
+  private static Path directoryOf(LogicalPlan table) {
     LogicalPlan leaf = table.collectLeaves().size() == 1 ? table.collectLeaves().head() : null;
     if (leaf instanceof LogicalRelation it && it.relation() instanceof HadoopFsRelation files) {
       return files.location().rootPaths().head();
     }
-    return leaf instanceof DataSourceV2Relation relation ? folderOf(relation.table()) : null;
+    return leaf instanceof DataSourceV2Relation relation ? directoryOf(relation.table()) : null;
   }
 
-  private static Path folderOf(Table table) {
+  private static Path directoryOf(Table table) {
     if (TableFormats.isIcebergObject(table)) {
       return TableFormats.icebergLocation(table);
     }
     TableFormats.DeltaTable delta = TableFormats.deltaTable(table);
-    return delta == null ? null : new Path(delta.folder());
+    return delta == null ? null : new Path(delta.directory());
   }
 }

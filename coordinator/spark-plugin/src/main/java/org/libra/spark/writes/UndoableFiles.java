@@ -16,8 +16,8 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.util.Progressable;
-import org.libra.spark.tables.Folders;
-import org.libra.spark.tables.JobFolder;
+import org.libra.spark.tables.Directories;
+import org.libra.spark.tables.JobDirectory;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -25,9 +25,9 @@ import org.slf4j.LoggerFactory;
  * The file system through which a job commits. It remembers each visible change, so that a failed
  * commit can leave the table as it was.
  *
- * <p>A delete only moves the old files into a folder of the job. {@link #finish} deletes that
- * folder in one call, which HDFS allows or refuses as a whole. Object stores would have to copy
- * each file. So there, and outside of the table's folder, a delete is final.
+ * <p>A delete only moves the old files into a directory of the job. {@link #finish} deletes that
+ * directory in one call, which HDFS allows or refuses as a whole. Object stores would have to copy
+ * each file. So there, and outside of the table's directory, a delete is final.
  */
 public final class UndoableFiles extends FilterFileSystem {
   private static final Logger LOG = LoggerFactory.getLogger(UndoableFiles.class);
@@ -36,11 +36,11 @@ public final class UndoableFiles extends FilterFileSystem {
     void run() throws IOException;
   }
 
-  /** Removes a new folder. An empty folder has no rows, so a failure does no harm. */
-  private interface EmptyFolder extends Undo {}
+  /** Removes a new directory. An empty directory has no rows, so a failure does no harm. */
+  private interface EmptyDirectory extends Undo {}
 
   private final Path table;
-  private final List<Path> jobFolders;
+  private final List<Path> jobDirectories;
   private final Path replacedFiles;
   private final Runnable checkLocks;
 
@@ -54,22 +54,22 @@ public final class UndoableFiles extends FilterFileSystem {
   /**
    * Begins a commit. All paths must be qualified.
    *
-   * @param jobFolders the folders that readers do not see, and that end with the job
-   * @param replacedFiles a new folder for the old files, on the table's file system
+   * @param jobDirectories the directories that readers do not see, and that end with the job
+   * @param replacedFiles a new directory for the old files, on the table's file system
    * @param checkLocks runs before each change, and throws if the job has lost a lock
    */
   public UndoableFiles(
-      FileSystem fs, Path table, List<Path> jobFolders, Path replacedFiles, Runnable checkLocks) {
+      FileSystem fs, Path table, List<Path> jobDirectories, Path replacedFiles, Runnable checkLocks) {
     super(fs);
     this.table = table;
-    this.jobFolders = jobFolders;
+    this.jobDirectories = jobDirectories;
     this.replacedFiles = replacedFiles;
     this.checkLocks = checkLocks;
   }
 
   /**
    * Call this if other jobs can append to the table at the same time. An undo then deletes no
-   * folder that has files, because they could be another job's.
+   * directory that has files, because they could be another job's.
    */
   public void expectOtherWriters() {
     isOnlyWriter = false;
@@ -77,7 +77,7 @@ public final class UndoableFiles extends FilterFileSystem {
 
   private boolean isVisible(Path path) {
     Path qualified = fs.makeQualified(path);
-    return jobFolders.stream().noneMatch(folder -> Folders.isSameOrAncestor(folder, qualified));
+    return jobDirectories.stream().noneMatch(directory -> Directories.isSameOrAncestor(directory, qualified));
   }
 
   @Override
@@ -113,11 +113,11 @@ public final class UndoableFiles extends FilterFileSystem {
     if (!isVisible(path)) {
       return fs.delete(path, recursive);
     }
-    if (Folders.hasAtomicRename(fs)) {
+    if (Directories.hasAtomicRename(fs)) {
       if (!fs.exists(path)) {
         return false;
       }
-      if (Folders.isSameOrAncestor(table, fs.makeQualified(path).getParent()) && moveAside(path)) {
+      if (Directories.isSameOrAncestor(table, fs.makeQualified(path).getParent()) && moveAside(path)) {
         return true;
       }
     }
@@ -134,20 +134,20 @@ public final class UndoableFiles extends FilterFileSystem {
   /** Returns false if the path is on another local disk. */
   private boolean moveAside(Path path) throws IOException {
     if (replacedCount == 0) {
-      Folders.create(fs, replacedFiles);
+      Directories.create(fs, replacedFiles);
     }
     Path aside = new Path(replacedFiles, String.valueOf(replacedCount++));
-    boolean isLocalFolder = "file".equals(fs.getUri().getScheme()) && local(path).isDirectory();
+    boolean isLocalDirectory = "file".equals(fs.getUri().getScheme()) && local(path).isDirectory();
     undos.push(
         () -> {
           if (!fs.exists(path)) {
             require(fs.rename(aside, path), "restore " + path);
           }
         });
-    if (!isLocalFolder) {
+    if (!isLocalDirectory) {
       require(fs.rename(path, aside), "replace " + path);
     } else {
-      // If a local rename fails, Hadoop copies the folder and deletes as much of it as it can.
+      // If a local rename fails, Hadoop copies the directory and deletes as much of it as it can.
       try {
         Files.move(local(path).toPath(), local(aside).toPath(), StandardCopyOption.ATOMIC_MOVE);
       } catch (AtomicMoveNotSupportedException otherDisk) {
@@ -164,17 +164,17 @@ public final class UndoableFiles extends FilterFileSystem {
   }
 
   @Override
-  public boolean mkdirs(Path folder) throws IOException {
-    if (Folders.hasAtomicRename(fs) && isVisible(folder)) {
-      noteMissing(folder);
+  public boolean mkdirs(Path directory) throws IOException {
+    if (Directories.hasAtomicRename(fs) && isVisible(directory)) {
+      noteMissing(directory);
     }
-    return fs.mkdirs(folder);
+    return fs.mkdirs(directory);
   }
 
-  private void noteMissing(Path folder) throws IOException {
-    if (folder != null && !fs.exists(folder)) {
-      noteMissing(folder.getParent());
-      undos.push((EmptyFolder) () -> Folders.removeIfEmpty(fs, folder));
+  private void noteMissing(Path directory) throws IOException {
+    if (directory != null && !fs.exists(directory)) {
+      noteMissing(directory.getParent());
+      undos.push((EmptyDirectory) () -> Directories.removeIfEmpty(fs, directory));
     }
   }
 
@@ -189,8 +189,8 @@ public final class UndoableFiles extends FilterFileSystem {
       long blockSize,
       Progressable progress)
       throws IOException {
-    boolean exists = Folders.hasAtomicRename(fs) && fs.exists(file);
-    if (!Folders.hasAtomicRename(fs)) {
+    boolean exists = Directories.hasAtomicRename(fs) && fs.exists(file);
+    if (!Directories.hasAtomicRename(fs)) {
       isFinal |= isVisible(file);
     } else if (isVisible(file) && !exists) {
       undos.push(() -> require(fs.delete(file, false) || !fs.exists(file), "remove " + file));
@@ -198,7 +198,7 @@ public final class UndoableFiles extends FilterFileSystem {
     try {
       return fs.create(file, permission, overwrite, bufferSize, replication, blockSize, progress);
     } catch (AccessControlException refused) {
-      if (!exists || !file.getName().equals(JobFolder.SUCCESS)) {
+      if (!exists || !file.getName().equals(JobDirectory.SUCCESS)) {
         throw refused;
       }
       // The marker belongs to the user of an earlier write. It is empty, so it can stay.
@@ -220,7 +220,7 @@ public final class UndoableFiles extends FilterFileSystem {
       if (error instanceof AccessControlException refused && !isFinal) {
         throw refused;
       }
-      // The table is complete, and a later write removes the folder.
+      // The table is complete, and a later write removes the directory.
       LOG.warn("cannot remove the replaced files of {}", table, error);
     }
   }
@@ -238,20 +238,20 @@ public final class UndoableFiles extends FilterFileSystem {
         undo.run();
       } catch (IOException | RuntimeException error) {
         LOG.warn("cannot undo a step of a commit to {}", table, error);
-        isUndone &= undo instanceof EmptyFolder;
+        isUndone &= undo instanceof EmptyDirectory;
       }
     }
     try {
       if (replacedCount > 0) {
-        Folders.removeIfEmpty(fs, replacedFiles);
+        Directories.removeIfEmpty(fs, replacedFiles);
       }
     } catch (IOException error) {
-      LOG.warn("cannot remove an empty folder in {}", table, error);
+      LOG.warn("cannot remove an empty directory in {}", table, error);
     }
     return isUndone;
   }
 
-  /** Returns the folder with the files that the commit has replaced; null if there are none. */
+  /** Returns the directory with the files that the commit has replaced; null if there are none. */
   public Path replacedFiles() {
     return replacedCount > 0 ? replacedFiles : null;
   }

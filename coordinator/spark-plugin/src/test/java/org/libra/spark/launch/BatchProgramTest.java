@@ -15,29 +15,29 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 final class BatchProgramTest {
-  @TempDir private Path folder;
+  @TempDir private Path directory;
 
   private BatchProgram start(String script) throws IOException {
-    Files.createDirectories(BatchProgram.workFolder(folder));
-    return BatchProgram.start(folder, List.of("sh", "-c", script), Map.of("GREETING", "hello"));
+    Files.createDirectories(BatchProgram.workDirectory(directory));
+    return BatchProgram.start(directory, List.of("sh", "-c", script), Map.of("GREETING", "hello"));
   }
 
   @Test
   void theExitCodeAndTheOutputAreKept() throws IOException {
     BatchProgram program = start("echo $GREETING; echo \"[$SPARK_LIBRA_SECRET]\" >&2; pwd; exit 7");
     assertEquals(7, program.waitFor());
-    List<String> output = Files.readAllLines(BatchProgram.logFile(folder));
+    List<String> output = Files.readAllLines(BatchProgram.logFile(directory));
     // The program does not get what belongs to the driver.
     assertEquals(
-        List.of("hello", "[]", BatchProgram.workFolder(folder).toRealPath().toString()), output);
-    BatchProgram.deleteFiles(folder);
-    assertFalse(Files.exists(folder));
+        List.of("hello", "[]", BatchProgram.workDirectory(directory).toRealPath().toString()), output);
+    BatchProgram.deleteFiles(directory);
+    assertFalse(Files.exists(directory));
   }
 
   /** The child process outlives its parent by a second, as Python can outlive its JVM. */
   @Test
   void aProgramHasEndedOnlyWhenItsChildrenHave() throws IOException {
-    Path work = BatchProgram.workFolder(folder);
+    Path work = BatchProgram.workDirectory(directory);
     String child =
         "trap \"sleep 1; touch cleaned; exit\" TERM; touch ready; while :; do sleep 0.1; done";
     BatchProgram program = start("sh -c '" + child + "' & wait");
@@ -55,11 +55,11 @@ final class BatchProgramTest {
    */
   @Test
   void aProcessWithoutAParentEndsWithItsProgram() throws IOException {
-    Path work = BatchProgram.workFolder(folder);
+    Path work = BatchProgram.workDirectory(directory);
     String child =
         "trap \"touch ended; exit\" TERM; touch ready; for _ in $(seq 300); do sleep 0.1; done";
     start("sh -c '" + child + "' & until test -e ready; do sleep 0.1; done; exit 3");
-    assertEquals(3, BatchProgram.startedByEarlierDriver(folder).waitFor());
+    assertEquals(3, BatchProgram.startedByEarlierDriver(directory).waitFor());
     assertTrue(Files.exists(work.resolve("ended")));
   }
 
@@ -67,25 +67,25 @@ final class BatchProgramTest {
   @Test
   void aProgramWithoutAProcessIdIsNotLost() throws IOException {
     BatchProgram program = start("sleep 3; exit 5");
-    while (!Files.exists(BatchProgram.logFile(folder))) {
+    while (!Files.exists(BatchProgram.logFile(directory))) {
       Threads.sleep(10);
     }
-    Files.delete(folder.resolve("pid"));
+    Files.delete(directory.resolve("pid"));
     assertEquals(5, program.waitFor());
   }
 
   @Test
   void noDriverStartsTheProgramAgain() throws IOException {
-    assertNull(BatchProgram.startedByEarlierDriver(folder));
+    assertNull(BatchProgram.startedByEarlierDriver(directory));
     assertEquals(0, start("echo once").waitFor());
     assertThrows(IOException.class, () -> start("echo twice"));
-    assertEquals(0, BatchProgram.startedByEarlierDriver(folder).waitFor());
-    assertEquals(List.of("once"), Files.readAllLines(BatchProgram.logFile(folder)));
+    assertEquals(0, BatchProgram.startedByEarlierDriver(directory).waitFor());
+    assertEquals(List.of("once"), Files.readAllLines(BatchProgram.logFile(directory)));
   }
 
   @Test
   void onlyTheOwnerCanReadTheSettings() throws IOException {
-    Path conf = BatchProgram.writeSparkConfFile(folder, Map.of("spark.a", "b = c"));
+    Path conf = BatchProgram.writeSparkConfFile(directory, Map.of("spark.a", "b = c"));
     assertEquals(
         "rw-------",
         java.nio.file.attribute.PosixFilePermissions.toString(Files.getPosixFilePermissions(conf)));

@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 final class CoordinatorsTest {
-  @TempDir private Path folder;
+  @TempDir private Path directory;
 
   /**
    * Starts a coordinator that answers one request with a part of {@code hello}, and then is silent.
@@ -52,7 +52,7 @@ final class CoordinatorsTest {
 
   @Test
   void aCoordinatorThatVanishesDoesNotHoldUpADownload() throws Exception {
-    Path file = folder.resolve("file");
+    Path file = directory.resolve("file");
     CoordinatorClient coordinators =
         new CoordinatorClient(List.of(coordinator("hel"), coordinator("hello")), "");
     coordinators.download("/file", file, Duration.ofSeconds(3), () -> false);
@@ -61,7 +61,7 @@ final class CoordinatorsTest {
 
   @Test
   void aDownloadEndsWhenNobodyNeedsIt() throws Exception {
-    Path file = folder.resolve("file");
+    Path file = directory.resolve("file");
     CoordinatorClient coordinators = new CoordinatorClient(List.of(coordinator("hel")), "");
     long until = Threads.monotonicMillis() + 500;
     IOException error =

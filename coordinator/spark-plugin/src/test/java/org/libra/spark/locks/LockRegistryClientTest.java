@@ -108,20 +108,20 @@ class LockRegistryClientTest {
   }
 
   @Test
-  void withoutAnAnswerAFolderHasNoVersion() throws Exception {
+  void withoutAnAnswerADirectoryHasNoVersion() throws Exception {
     assertNull(client.versionOf("s3a://b/t/", System.nanoTime()));
   }
 
   @Test
-  void aChangeCountsForTheFoldersAboveAndBelow() {
-    FolderVersions folders = new FolderVersions("r");
-    folders.update(
+  void aChangeCountsForTheDirectoriesAboveAndBelow() {
+    DirectoryVersions directories = new DirectoryVersions("r");
+    directories.update(
         versions(Map.of("s3a://b/t/day=1/", 5L, "s3a://b/db/", 6L), 2, "s3a://b/u/day=1/"));
-    assertEquals(5, folders.of("s3a://b/t/").number());
-    assertEquals(6, folders.of("s3a://b/db/t/").number());
-    assertEquals(2, folders.of("s3a://b/t2/").number());
-    assertNull(folders.of("s3a://b/u/"));
-    folders.update(versions(Map.of("s3a://b/db/", 3L), 0));
-    assertEquals(6, folders.of("s3a://b/db/").number(), "a late answer");
+    assertEquals(5, directories.of("s3a://b/t/").number());
+    assertEquals(6, directories.of("s3a://b/db/t/").number());
+    assertEquals(2, directories.of("s3a://b/t2/").number());
+    assertNull(directories.of("s3a://b/u/"));
+    directories.update(versions(Map.of("s3a://b/db/", 3L), 0));
+    assertEquals(6, directories.of("s3a://b/db/").number(), "a late answer");
   }
 }

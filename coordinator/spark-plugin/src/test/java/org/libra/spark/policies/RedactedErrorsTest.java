@@ -17,7 +17,7 @@ import org.sparkproject.connect.grpc.protobuf.StatusProto;
 import org.sparkproject.connect.protobuf.Any;
 
 class RedactedErrorsTest {
-  private static final Set<String> FOLDERS = Set.of("/lake/pay/");
+  private static final Set<String> DIRECTORIES = Set.of("/lake/pay/");
 
   @ParameterizedTest
   @CsvSource({
@@ -65,7 +65,7 @@ class RedactedErrorsTest {
   @Test
   void anErrorWithoutDetailsKeepsItsCode() {
     Status error = Status.UNKNOWN.withDescription("SECRET");
-    Status shown = RedactedErrors.redact(error, new Metadata(), FOLDERS).getStatus();
+    Status shown = RedactedErrors.redact(error, new Metadata(), DIRECTORIES).getStatus();
     assertEquals(Status.Code.UNKNOWN, shown.getCode());
     assertFalse(shown.getDescription().contains("SECRET"));
   }
@@ -82,7 +82,7 @@ class RedactedErrorsTest {
                 .toBuilder()
                 .addDetails(Any.pack(info))
                 .build());
-    return RedactedErrors.redact(error.getStatus(), error.getTrailers(), FOLDERS);
+    return RedactedErrors.redact(error.getStatus(), error.getTrailers(), DIRECTORIES);
   }
 
   private static Map<String, String> fields(StatusRuntimeException error) throws Exception {

@@ -13,7 +13,7 @@ class FileAccessTest {
     Configuration hadoop = new Configuration();
     hadoop.set("fs.abfss.impl", "example.MissingFileSystem");
     FileAccess access = new FileAccess();
-    access.addFolders(List.of(new Path("abfss://lake@account/table")));
+    access.addDirectories(List.of(new Path("abfss://lake@account/table")));
     assertThrows(NotReusable.class, () -> access.check(hadoop));
   }
 }

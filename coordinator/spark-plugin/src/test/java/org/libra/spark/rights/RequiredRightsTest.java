@@ -28,8 +28,8 @@ class RequiredRightsTest {
   private static Path tables;
 
   @BeforeAll
-  static void start(@TempDir Path warehouse, @TempDir Path folder) {
-    files = folder;
+  static void start(@TempDir Path warehouse, @TempDir Path directory) {
+    files = directory;
     tables = warehouse;
     spark = LocalSpark.start(warehouse);
     spark.createAs(
@@ -144,8 +144,8 @@ class RequiredRightsTest {
           ALTER TABLE s.p ADD PARTITION (day = 1) LOCATION '../t'     | OWN s.p, PATH /WAREHOUSE/s.db/t
           CREATE SCHEMA n LOCATION 'n'                                | CREATE CATALOG spark_catalog, PATH /WAREHOUSE/n
           LOAD DATA INPATH 'f' INTO TABLE s.own                       | PATH use the path 'f', because it is relative
-          LOAD DATA INPATH '/FILES/{a/b,c}' INTO TABLE s.own          | PATH use the path '/FILES/{a/b,c}', because its pattern can match files in other folders
-          CREATE TABLE of_bob.n (id INT) USING csv LOCATION '/FILES/{a/b,c}' | PATH use the path '/FILES/{a/b,c}', because its pattern can match files in other folders
+          LOAD DATA INPATH '/FILES/{a/b,c}' INTO TABLE s.own          | PATH use the path '/FILES/{a/b,c}', because its pattern can match files in other directories
+          CREATE TABLE of_bob.n (id INT) USING csv LOCATION '/FILES/{a/b,c}' | PATH use the path '/FILES/{a/b,c}', because its pattern can match files in other directories
           ALTER TABLE s.own SET TBLPROPERTIES ('avro.schema.url' = '/FILES') | PATH /FILES
           SELECT * FROM s.own WITH ('avroSchemaUrl' = '/FILES')       | PATH /FILES
           # Code

@@ -61,8 +61,8 @@ class RightsClockTest {
   }
 
   @Test
-  void tenThousandGrantsDoNotSlowStatementsDown(@TempDir Path folder) {
-    try (SparkSession session = start(folder)) {
+  void tenThousandGrantsDoNotSlowStatementsDown(@TempDir Path directory) {
+    try (SparkSession session = start(directory)) {
       session.sql("CREATE TABLE orders (id INT, price INT) USING parquet");
       session.sql("CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 5");
       Grants.update(grants());
@@ -123,8 +123,8 @@ class RightsClockTest {
     return new PoolsAndRightsUpdate.Rights("ON", grants, List.of(), List.of(), null, List.of());
   }
 
-  private SparkSession start(Path folder) {
-    return LocalSpark.builder(folder).withExtensions(this::measure).getOrCreate();
+  private SparkSession start(Path directory) {
+    return LocalSpark.builder(directory).withExtensions(this::measure).getOrCreate();
   }
 
   /** Adds the two checks as {@code LibraExtensions} does, each with a clock around it. */

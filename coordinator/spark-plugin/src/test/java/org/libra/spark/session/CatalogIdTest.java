@@ -35,13 +35,13 @@ class CatalogIdTest {
           same    | spark.executor.memory=8g
           same    | hive.metastore.uris=thrift://b:1,thrift://a:1
           same    | spark.sql.warehouse.dir=file:/tables/
-          same    | spark.sql.warehouse.dir=/other spark.libra.sharedFolder=/tables/_libra
+          same    | spark.sql.warehouse.dir=/other spark.libra.sharedDirectory=/tables/_libra
           same    | spark.sql.catalog.lake.cache-enabled=false
           other   | hive.metastore.uris=thrift://c:1
           other   | metastore.catalog.default=test
           other   | spark.sql.warehouse.dir=s3a://bucket/tables
           other   | fs.defaultFS=hdfs://cluster
-          other   | spark.libra.sharedFolder=/sessions
+          other   | spark.libra.sharedDirectory=/sessions
           other   | spark.sql.catalog.lake.uri=http://lake
           other   | spark.sql.defaultCatalog=lake
           other   | spark.sql.defaultCatalog=lake spark.sql.catalogImplementation=in-memory
@@ -54,7 +54,7 @@ class CatalogIdTest {
           private | hive.metastore.uris= javax.jdo.option.ConnectionURL=jdbc:derby:/data/hive
           private | spark.sql.defaultCatalog=db spark.sql.catalog.db.url=jdbc:h2:mem:test
           """)
-  void theIdFollowsTablesAndSharedFolder(String expected, String changes) {
+  void theIdFollowsTablesAndSharedDirectory(String expected, String changes) {
     String id = id(changes, "here");
     assertEquals(expected.equals("private"), id.isEmpty());
     assertEquals(expected.equals("same"), id.equals(id("", "here")));

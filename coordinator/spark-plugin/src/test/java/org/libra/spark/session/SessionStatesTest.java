@@ -49,9 +49,9 @@ class SessionStatesTest {
   private final String other = UUID.randomUUID().toString();
 
   @BeforeAll
-  static void startSpark(@TempDir Path folder) {
+  static void startSpark(@TempDir Path directory) {
     spark =
-        LocalSpark.builder(folder)
+        LocalSpark.builder(directory)
             .withExtensions(
                 extensions -> {
                   extensions.injectPlanNormalizationRule(
@@ -201,11 +201,11 @@ class SessionStatesTest {
   }
 
   @Test
-  void anUploadIsKeptIfLibraAsksForChangesBeforeItsEnd(@TempDir Path folder) throws Exception {
+  void anUploadIsKeptIfLibraAsksForChangesBeforeItsEnd(@TempDir Path directory) throws Exception {
     open(one, JSON.createObjectNode());
     beginUpload("files/slow");
     assertEquals(List.of("lost"), changes(one, 0).path("entries").findValuesAsText("kind"));
-    endUpload(folder, "files/slow");
+    endUpload(directory, "files/slow");
     assertEquals(List.of("upload"), changes(one, 0).path("entries").findValuesAsText("kind"));
   }
 
@@ -246,16 +246,16 @@ class SessionStatesTest {
   }
 
   @Test
-  void viewsOfDataFramesAndFilesAreRestored(@TempDir Path folder) throws Exception {
+  void viewsOfDataFramesAndFilesAreRestored(@TempDir Path directory) throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
-    Files.writeString(folder.resolve("a.csv"), "x\n7\n");
+    Files.writeString(directory.resolve("a.csv"), "x\n7\n");
     session.sql("CREATE TEMPORARY VIEW v AS SELECT 1 AS x");
     changes(one, 0);
     createView(session, "frame", "SELECT x + 1 AS y FROM v");
     // The frame has the old rows.
     session.sql("CREATE OR REPLACE TEMPORARY VIEW v AS SELECT 100 AS x");
     String files =
-        "CREATE TEMPORARY VIEW files USING csv OPTIONS (path '" + folder + "', header 'true')";
+        "CREATE TEMPORARY VIEW files USING csv OPTIONS (path '" + directory + "', header 'true')";
     ExecutePlanRequest.Builder request = ExecutePlanRequest.newBuilder().setSessionId(one);
     request.getUserContextBuilder().setUserId("ann");
     request.getPlanBuilder().getRootBuilder().getSqlBuilder().setQuery(files);
@@ -325,12 +325,12 @@ class SessionStatesTest {
   }
 
   @Test
-  void aViewThatWouldHaveOtherRowsIsGoneAndNamed(@TempDir Path folder) throws Exception {
+  void aViewThatWouldHaveOtherRowsIsGoneAndNamed(@TempDir Path directory) throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
-    Files.writeString(folder.resolve("a.csv"), "x,y\n1,2\n");
+    Files.writeString(directory.resolve("a.csv"), "x,y\n1,2\n");
     run("CREATE TABLE w USING parquet AS SELECT 1 AS a", "CREATE VIEW stored AS SELECT 1 AS a");
     run("CREATE FUNCTION stored_plus(x INT) RETURNS INT RETURN x + 1");
-    run("CREATE TEMPORARY VIEW files USING csv OPTIONS (path '" + folder + "', header 'true')");
+    run("CREATE TEMPORARY VIEW files USING csv OPTIONS (path '" + directory + "', header 'true')");
     run("CREATE TEMPORARY VIEW complete AS SELECT 'an earlier view' AS a");
     createView(session, "unchanged", "SELECT w.a FROM w, complete WHERE w.a > 0");
     createView(session, "complete", "SELECT a FROM w WHERE hash(*) = hash(1)");
@@ -340,7 +340,7 @@ class SessionStatesTest {
     spark.sql("ALTER TABLE w ADD COLUMNS (b INT)");
     spark.sql("ALTER VIEW stored AS SELECT 2 AS a");
     spark.sql("CREATE OR REPLACE FUNCTION stored_plus(x INT) RETURNS INT RETURN x + 2");
-    Files.writeString(folder.resolve("a.csv"), "y,x\n2,1\n");
+    Files.writeString(directory.resolve("a.csv"), "y,x\n2,1\n");
     assertEquals(
         List.of("view files", "view complete", "view on_top", "view of_view", "view of_function"),
         goneAfterMove());
@@ -407,13 +407,13 @@ class SessionStatesTest {
   }
 
   @Test
-  void temporaryTablesFunctionsOfClassesAndCollationsAreRestored(@TempDir Path folder)
+  void temporaryTablesFunctionsOfClassesAndCollationsAreRestored(@TempDir Path directory)
       throws Exception {
     open(one, JSON.createObjectNode());
-    Files.writeString(folder.resolve("a.csv"), "7\n");
+    Files.writeString(directory.resolve("a.csv"), "7\n");
     run(
         "CREATE /* old */ TEMPORARY /* syntax */ TABLE files (x INT) USING csv OPTIONS (path '"
-            + folder
+            + directory
             + "')",
         "CREATE TEMPORARY FUNCTION shout AS"
             + " 'org.apache.hadoop.hive.ql.udf.generic.GenericUDFUpper'",
@@ -440,10 +440,10 @@ class SessionStatesTest {
   }
 
   @Test
-  void whatScriptsAndCodeLeaveInTheServerIsNamed(@TempDir Path folder) throws Exception {
+  void whatScriptsAndCodeLeaveInTheServerIsNamed(@TempDir Path directory) throws Exception {
     SparkSession session = open(one, JSON.createObjectNode());
     run("BEGIN CREATE GLOBAL TEMPORARY VIEW in_script AS SELECT 1; END");
-    run("EXECUTE IMMEDIATE 'ADD FILE " + Files.writeString(folder.resolve("added"), "") + "'");
+    run("EXECUTE IMMEDIATE 'ADD FILE " + Files.writeString(directory.resolve("added"), "") + "'");
     session.udf().register("upper", (UDF1<String, String>) text -> text, DataTypes.StringType);
     assertEquals(
         List.of(
@@ -507,12 +507,12 @@ class SessionStatesTest {
   }
 
   @Test
-  void uploadsBeyondTheLimitAreNamed(@TempDir Path folder) throws Exception {
+  void uploadsBeyondTheLimitAreNamed(@TempDir Path directory) throws Exception {
     open(one, JSON.createObjectNode());
     SparkEnv.get().conf().set("spark.libra.uploads.maxPerSession", "15");
     try {
-      upload(folder, "files/first");
-      upload(folder, "files/second");
+      upload(directory, "files/first");
+      upload(directory, "files/second");
     } finally {
       SparkEnv.get().conf().remove("spark.libra.uploads.maxPerSession");
     }
@@ -521,9 +521,9 @@ class SessionStatesTest {
   }
 
   @Test
-  void theLastOfASessionAndItsCloneDeletesTheirUploads(@TempDir Path folder) throws Exception {
+  void theLastOfASessionAndItsCloneDeletesTheirUploads(@TempDir Path directory) throws Exception {
     open(one, JSON.createObjectNode());
-    upload(folder, "files/rows");
+    upload(directory, "files/rows");
     JsonNode entries = changes(one, 0).path("entries");
     SessionKey key = new SessionKey("ann", one);
     SessionSecrets secrets =
@@ -551,9 +551,9 @@ class SessionStatesTest {
   }
 
   /** Uploads ten bytes. */
-  private void upload(Path folder, String name) throws Exception {
+  private void upload(Path directory, String name) throws Exception {
     beginUpload(name);
-    endUpload(folder, name);
+    endUpload(directory, name);
   }
 
   private void beginUpload(String name) {
@@ -563,8 +563,8 @@ class SessionStatesTest {
     SessionStates.recordAndCheckIfMoving(request.build());
   }
 
-  private void endUpload(Path folder, String name) throws Exception {
-    Path file = Files.writeString(folder.resolve("data"), "0123456789");
+  private void endUpload(Path directory, String name) throws Exception {
+    Path file = Files.writeString(directory.resolve("data"), "0123456789");
     SparkConnectService$.MODULE$
         .sessionManager()
         .getOrCreateIsolatedSession(new SessionKey("ann", one), Option.empty())

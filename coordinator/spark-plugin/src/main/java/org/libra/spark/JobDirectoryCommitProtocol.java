@@ -28,8 +28,8 @@ import org.libra.spark.common.Errors;
 import org.libra.spark.compat.PrivateMembers;
 import org.libra.spark.tables.ClusterLock;
 import org.libra.spark.tables.Committers;
-import org.libra.spark.tables.Folders;
-import org.libra.spark.tables.JobFolder;
+import org.libra.spark.tables.Directories;
+import org.libra.spark.tables.JobDirectory;
 import org.libra.spark.tables.LockedCommand;
 import org.libra.spark.tables.PassSaveModeToCommit;
 import org.libra.spark.tables.TableSettings;
@@ -47,31 +47,31 @@ import scala.jdk.javaapi.CollectionConverters;
  *
  * <p>Hadoop's committer keeps the unfinished files of all jobs in {@code _temporary/0} of the
  * table, and the job that ends first deletes {@code _temporary}. Here each job has a {@link
- * JobFolder} of its own.
+ * JobDirectory} of its own.
  *
  * <p>An OVERWRITE deletes the old files when it commits the new ones, not before it begins. So the
  * table stays unchanged if the query fails. A commit that fails is undone, see {@link
  * UndoableFiles}.
  *
  * <p>All this applies only to the committers of Hadoop, Parquet and s3a. Other committers work as
- * in plain Spark, except that the table's folder is locked during the commit.
+ * in plain Spark, except that the table's directory is locked during the commit.
  */
-public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProtocol {
+public final class JobDirectoryCommitProtocol extends SQLHadoopMapReduceCommitProtocol {
   private static final long serialVersionUID = 1;
-  private static final Logger LOG = LoggerFactory.getLogger(JobFolderCommitProtocol.class);
+  private static final Logger LOG = LoggerFactory.getLogger(JobDirectoryCommitProtocol.class);
 
-  /** The Hadoop setting that gives the number N in the folder name {@code _temporary/N}. */
-  private static final String FOLDER_NUMBER = "mapreduce.job.application.attempt.id";
+  /** The Hadoop setting that gives the number N in the directory name {@code _temporary/N}. */
+  private static final String DIRECTORY_NUMBER = "mapreduce.job.application.attempt.id";
 
   private final String jobId;
   private final String table;
   private final boolean replacesPartitions;
 
-  /** The folders that an OVERWRITE replaces. Their old files are deleted at commit time. */
+  /** The directories that an OVERWRITE replaces. Their old files are deleted at commit time. */
   private final transient Set<Path> replaced = new LinkedHashSet<>();
 
-  /** The job's temporary folder. Null if the job uses an unrecognized committer. */
-  private transient JobFolder folder;
+  /** The job's temporary directory. Null if the job uses an unrecognized committer. */
+  private transient JobDirectory directory;
 
   /**
    * Whether the job uses a committer for object stores. Its tasks then need Spark's cloud commit
@@ -80,7 +80,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private transient boolean hasCloudCommitter;
 
   /**
-   * The lock on the table's folder. It is exclusive for a commit that deletes files. Null outside
+   * The lock on the table's directory. It is exclusive for a commit that deletes files. Null outside
    * of a commit.
    */
   private transient ClusterLock lock;
@@ -94,7 +94,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private transient boolean isCommitted;
 
   /** Spark calls this constructor by reflection for each write job. */
-  public JobFolderCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
+  public JobDirectoryCommitProtocol(String jobId, String path, boolean dynamicPartitionOverwrite) {
     super(jobId, path, dynamicPartitionOverwrite);
     this.jobId = jobId;
     table = path;
@@ -103,7 +103,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
 
   /**
    * Serializes this object as Spark's own commit protocol, so that executors do not need the
-   * plug-in's jar. Tasks read the number of the job's temporary folder from the job's settings.
+   * plug-in's jar. Tasks read the number of the job's temporary directory from the job's settings.
    */
   private Object writeReplace() {
     return hasCloudCommitter
@@ -113,7 +113,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Spark calls this before {@code setupJob}, for each path that an OVERWRITE replaces. Folders are
+   * Spark calls this before {@code setupJob}, for each path that an OVERWRITE replaces. Directories are
    * only noted here, and deleted at the commit.
    */
   @Override
@@ -154,9 +154,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       }
       return found;
     }
-    // Give the job its own _temporary/N folder, and keep Hadoop from deleting those of other jobs.
+    // Give the job its own _temporary/N directory, and keep Hadoop from deleting those of other jobs.
     // Executors read these settings too.
-    conf.setInt(FOLDER_NUMBER, JobFolder.folderNumber(jobId));
+    conf.setInt(DIRECTORY_NUMBER, JobDirectory.directoryNumber(jobId));
     conf.setBoolean(FileOutputCommitter.FILEOUTPUTCOMMITTER_CLEANUP_SKIPPED, !hasCloudCommitter);
     // Force commit algorithm 1. With algorithm 2, tasks publish their files early, and an OVERWRITE
     // would delete them with the old files.
@@ -165,17 +165,17 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         hasCloudCommitter
             ? orThrow(() -> Committers.createCloudCommitter(new Path(table), context, false))
             : super.setupCommitter(context);
-    // An s3a committer deletes the table's whole _temporary folder. With such a committer, put the
-    // job's temporary folder in Spark's staging folder instead.
+    // An s3a committer deletes the table's whole _temporary directory. With such a committer, put the
+    // job's temporary directory in Spark's staging directory instead.
     fileCommitter = committer instanceof FileOutputCommitter it ? it : null;
     Path path =
         fileCommitter != null
             ? fileCommitter.getJobAttemptPath(context)
             : FileOutputCommitter.getJobAttemptPath(context, stagingDir());
-    folder = orThrow(() -> new JobFolder(path, conf));
-    // Create the job's folder here, because create() retries. Hadoop's committer does not retry,
+    directory = orThrow(() -> new JobDirectory(path, conf));
+    // Create the job's directory here, because create() retries. Hadoop's committer does not retry,
     // and would fail if another job removed _temporary at that moment.
-    orThrow(folder::create);
+    orThrow(directory::create);
     return committer;
   }
 
@@ -185,8 +185,8 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     try {
       super.setupJob(job);
     } catch (Exception error) {
-      if (folder != null) {
-        removeFolders(job);
+      if (directory != null) {
+        removeDirectories(job);
       }
       throw error;
     }
@@ -210,14 +210,14 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     SaveMode mode = PassSaveModeToCommit.saveModeOf(conf);
     boolean isExclusive =
         mode != SaveMode.Append || !replaced.isEmpty() || replacesPartitions || hasCloudCommitter;
-    String name = orThrow(() -> Folders.nameInRegistry(files(job).makeQualified(new Path(table))));
+    String name = orThrow(() -> Directories.nameInRegistry(files(job).makeQualified(new Path(table))));
     try {
       lock = ClusterLock.take(name, isExclusive);
     } catch (IOException error) {
       throw new UncheckedIOException("nothing was written: " + error.getMessage(), error);
     }
     try {
-      if (folder == null) {
+      if (directory == null) {
         publish(job, tasks, undo -> super.commitJob(job, tasks));
         return;
       }
@@ -228,22 +228,22 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     }
     LockedCommand command = LockedCommand.current();
     if (command != null && command.createsTableIn(new Path(table))) {
-      // For CREATE TABLE AS, keep the job's temporary folder until the table is in the catalog.
-      // After a crash, a retry finds that folder and knows that the table's files are leftovers
+      // For CREATE TABLE AS, keep the job's temporary directory until the table is in the catalog.
+      // After a crash, a retry finds that directory and knows that the table's files are leftovers
       // that can be deleted.
-      command.runAfterStatement(() -> removeFolders(job));
+      command.runAfterStatement(() -> removeDirectories(job));
     } else {
-      removeFolders(job);
+      removeDirectories(job);
     }
   }
 
   private void commitUnderLock(JobContext job, Seq<TaskCommitMessage> tasks, SaveMode mode)
       throws IOException {
-    folder.checkNotDeleted();
+    directory.checkNotDeleted();
     checkTable();
     Path root = new Path(table);
-    boolean needsNewFolder = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
-    if (needsNewFolder && JobFolder.hasCommittedFiles(files(job), root)) {
+    boolean needsNewDirectory = mode == SaveMode.ErrorIfExists || mode == SaveMode.Ignore;
+    if (needsNewDirectory && JobDirectory.hasCommittedFiles(files(job), root)) {
       if (mode == SaveMode.Ignore) {
         return;
       }
@@ -251,9 +251,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
           (Exception) QueryCompilationErrors.outputPathAlreadyExistsError(root));
     }
     if (mode == SaveMode.Overwrite) {
-      // Add the overwritten folder here, because Spark calls deleteWithJob() only for a folder that
+      // Add the overwritten directory here, because Spark calls deleteWithJob() only for a directory that
       // existed when the job began.
-      replaced.add(PassSaveModeToCommit.replacedFolder(root, job.getConfiguration()));
+      replaced.add(PassSaveModeToCommit.replacedDirectory(root, job.getConfiguration()));
     }
     publish(job, tasks, undo -> orThrow(() -> commitOrUndo(job, tasks, undo)));
   }
@@ -263,9 +263,9 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       throws IOException {
     FileSystem fs = files(job);
     Path root = fs.makeQualified(new Path(table));
-    Path oldFiles = new Path(root, JobFolder.TEMPORARY_FOLDER + "/replaced-" + jobId);
-    List<Path> jobFolders = List.of(folder.path(), fs.makeQualified(stagingDir()));
-    UndoableFiles files = new UndoableFiles(fs, root, jobFolders, oldFiles, this::beforeStep);
+    Path oldFiles = new Path(root, JobDirectory.TEMPORARY_DIRECTORY + "/replaced-" + jobId);
+    List<Path> jobDirectories = List.of(directory.path(), fs.makeQualified(stagingDir()));
+    UndoableFiles files = new UndoableFiles(fs, root, jobDirectories, oldFiles, this::beforeStep);
     commitFiles = files;
     // An s3a committer, and a partition on another file system, bypass `files`.
     boolean canUndo = true;
@@ -275,16 +275,16 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
         boolean isSame = other.getUri().equals(fs.getUri());
         canUndo &= isSame;
         beforeStep();
-        JobFolder.deleteCommittedFiles(isSame ? files : other, path, new Path(table));
+        JobDirectory.deleteCommittedFiles(isSame ? files : other, path, new Path(table));
       }
-      // Create the partition folders first, because concurrent appends could race to create the
+      // Create the partition directories first, because concurrent appends could race to create the
       // same one. Overwrites and cloud committers skip this, because they hold an exclusive lock.
       if (!hasCloudCommitter
           && !replacesPartitions
           && replaced.isEmpty()
           && PassSaveModeToCommit.mayHavePartitions(job.getConfiguration())) {
         files.expectOtherWriters();
-        folder.createPartitionFolders(files);
+        directory.createPartitionDirectories(files);
       }
       if (fileCommitter == null) {
         canUndo = false;
@@ -299,7 +299,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       files.finish();
       isCommitted = true;
     } catch (Exception error) {
-      // Hive's writer commits into a hidden folder, and moves the files itself afterwards.
+      // Hive's writer commits into a hidden directory, and moves the files itself afterwards.
       if ((canUndo && files.undo()) || table.contains("/.hive-staging_hive_")) {
         onUndone.run();
       } else if (files.replacedFiles() != null) {
@@ -323,28 +323,28 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   private void publish(JobContext job, Seq<TaskCommitMessage> tasks, Consumer<Runnable> step) {
     awaitGrant(lock);
     TableVersions.runAndBumpVersions(
-        changedFolders(tasks),
+        changedDirectories(tasks),
         job.getConfiguration(),
         () -> step.accept(CancellableWrite.beginCommit()));
   }
 
   /**
-   * Returns the table's folder, and the folders of written partitions that lie outside it. Such
-   * folders may belong to other tables too.
+   * Returns the table's directory, and the directories of written partitions that lie outside it. Such
+   * directories may belong to other tables too.
    */
   @SuppressWarnings("unchecked")
-  private Set<Path> changedFolders(Seq<TaskCommitMessage> tasks) {
+  private Set<Path> changedDirectories(Seq<TaskCommitMessage> tasks) {
     Path root = new Path(table);
-    Set<Path> folders = new HashSet<>(replaced);
+    Set<Path> directories = new HashSet<>(replaced);
     for (TaskCommitMessage task : CollectionConverters.asJava(tasks)) {
       Map<String, String> filesElsewhere = ((Tuple2<Map<String, String>, ?>) task.obj())._1();
       CollectionConverters.asJava(filesElsewhere)
           .values()
-          .forEach(file -> folders.add(new Path(file).getParent()));
+          .forEach(file -> directories.add(new Path(file).getParent()));
     }
-    folders.removeIf(folder -> Folders.isSameOrAncestor(root, folder));
-    folders.add(root);
-    return folders;
+    directories.removeIf(directory -> Directories.isSameOrAncestor(root, directory));
+    directories.add(root);
+    return directories;
   }
 
   private static void awaitGrant(ClusterLock... locks) {
@@ -396,7 +396,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
     };
   }
 
-  /** Returns Spark's staging folder. Spark replaces partitions through its file system. */
+  /** Returns Spark's staging directory. Spark replaces partitions through its file system. */
   @Override
   public Path stagingDir() {
     return commitFiles == null ? super.stagingDir() : inCommit(super.stagingDir());
@@ -404,7 +404,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
 
   @Override
   public void abortJob(JobContext job) {
-    if (folder == null) {
+    if (directory == null) {
       // Tasks of an unknown committer may already have published files. Give the table a new
       // version, so that readers list its files again.
       TableVersions.runAndBumpVersions(
@@ -413,7 +413,7 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
       if (hasCloudCommitter) {
         super.abortJob(job);
       }
-      removeFolders(job);
+      removeDirectories(job);
     }
   }
 
@@ -422,22 +422,22 @@ public final class JobFolderCommitProtocol extends SQLHadoopMapReduceCommitProto
   }
 
   /**
-   * Removes the job's temporary folders. An error is only logged, because leftovers do not change
+   * Removes the job's temporary directories. An error is only logged, because leftovers do not change
    * the table.
    */
-  private void removeFolders(JobContext job) {
+  private void removeDirectories(JobContext job) {
     try {
-      // After a commit, Spark has already deleted the staging folder. That folder also contains the
-      // job folder of a dynamic partition overwrite or a cloud committer.
+      // After a commit, Spark has already deleted the staging directory. That directory also contains the
+      // job directory of a dynamic partition overwrite or a cloud committer.
       if (!isCommitted) {
         files(job).delete(stagingDir(), true);
       }
       if (!replacesPartitions && !hasCloudCommitter) {
-        folder.deleteOwnAndAbandonedFolders();
-      } else if (Folders.hasAtomicRename(files(job))) {
+        directory.deleteOwnAndAbandonedDirectories();
+      } else if (Directories.hasAtomicRename(files(job))) {
         // A dynamic partition overwrite keeps only replaced files in the table's
-        // _temporary folder. The job no longer needs them, so remove the folder if it is empty.
-        Folders.removeIfEmpty(files(job), new Path(table, JobFolder.TEMPORARY_FOLDER));
+        // _temporary directory. The job no longer needs them, so remove the directory if it is empty.
+        Directories.removeIfEmpty(files(job), new Path(table, JobDirectory.TEMPORARY_DIRECTORY));
       }
     } catch (IOException error) {
       LOG.warn("cannot remove the temporary files of a write to {}", table, error);

@@ -15,7 +15,7 @@ use libra_service::{Caller, ErrorCode, Holder, Identity, ServiceError};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::Front;
+use super::Middleware;
 use super::headers::ForeignUsers;
 use super::status::{Failure, for_drivers, for_operators};
 
@@ -27,7 +27,7 @@ pub struct Access {
 
 #[derive(Clone)]
 struct Inner {
-    front: Front,
+    middleware: Middleware,
     /// Name of the requested operation, for example `GET /api/v1/statements` or `Admin/create_token`.
     operation: String,
     address: Option<SocketAddr>,
@@ -40,13 +40,13 @@ struct Inner {
 
 impl Access {
     pub(super) fn new(
-        front: Front,
+        middleware: Middleware,
         operation: String,
         address: Option<SocketAddr>,
         sender: Result<Option<Identity>, ServiceError>,
     ) -> Self {
         let inner = Inner {
-            front,
+            middleware,
             operation,
             address,
             sender,
@@ -68,7 +68,7 @@ impl Access {
         };
         let inner = Arc::make_mut(&mut self.inner);
         let caller = match named {
-            Ok(user) => inner.front.auth.act_for(caller, user).await,
+            Ok(user) => inner.middleware.auth.act_for(caller, user).await,
             Err(error) => Err(error),
         };
         if let Ok(caller) = &caller {
@@ -81,7 +81,7 @@ impl Access {
     /// The same request. It has no caller any more if it would run as a proxy or an administrator, although `foreign` has
     /// another user. Call this after [`Self::acting_for`].
     pub fn refusing(mut self, foreign: &ForeignUsers) -> Self {
-        let auth = &self.inner.front.auth;
+        let auth = &self.inner.middleware.auth;
         let gateway = self
             .caller_for_statement()
             .ok()
@@ -128,7 +128,7 @@ impl Access {
     /// When the credential is missing, invalid, or expired too long ago.
     pub fn caller_for_statement(&self) -> Result<Caller, ServiceError> {
         let sender = self.inner.sender.clone()?;
-        let caller = self.inner.front.core.caller(Instant::now());
+        let caller = self.inner.middleware.core.caller(Instant::now());
         Ok(caller
             .with_identity(sender)
             .with_unchecked_name(self.inner.named.clone()?)
@@ -137,7 +137,7 @@ impl Access {
 
     /// The sender of the request, as a holder of this node's limits.
     pub fn holder(&self) -> Holder {
-        self.inner.front.core.holder(self.identity())
+        self.inner.middleware.core.holder(self.identity())
     }
 
     /// Whether the credential has expired.
@@ -147,18 +147,18 @@ impl Access {
 
     /// The error for the client if the credential was revoked, or its user disabled, after the request arrived.
     pub fn revocation(&self) -> Option<ServiceError> {
-        self.inner.front.auth.revocation(self.identity()?)
+        self.inner.middleware.auth.revocation(self.identity()?)
     }
 
     /// Whether the statement was submitted with the credential of this request.
     pub fn has_submitted(&self, job: JobId) -> bool {
-        let auth = &self.inner.front.auth;
+        let auth = &self.inner.middleware.auth;
         auth.has_submitted(self.identity(), job)
     }
 
     /// Whether the batch was submitted with the credential of this request.
     pub fn has_submitted_batch(&self, id: BatchId) -> bool {
-        let auth = &self.inner.front.auth;
+        let auth = &self.inner.middleware.auth;
         auth.has_submitted_batch(self.identity(), id)
     }
 
@@ -166,7 +166,7 @@ impl Access {
     /// whether the response is about a statement that was submitted with this credential. If so, the credential stays
     /// valid until the end of the grace period.
     pub async fn until_invalid(&self, has_submitted: bool) -> ServiceError {
-        let auth = &self.inner.front.auth;
+        let auth = &self.inner.middleware.auth;
         auth.until_invalid(self.identity(), has_submitted).await
     }
 
@@ -217,15 +217,15 @@ impl Access {
     /// metrics.
     pub fn record_error(&self, error: &ServiceError) {
         let Inner {
-            front,
+            middleware,
             operation,
             address,
             ..
         } = &*self.inner;
         if let Some(limit) = error.limit {
-            front.count_limit_met(limit);
+            middleware.count_limit_met(limit);
         }
-        let core = &front.core;
+        let core = &middleware.core;
         core.audit_refusal(self.identity(), *address, operation, error);
     }
 

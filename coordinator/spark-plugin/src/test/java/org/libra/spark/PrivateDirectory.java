@@ -17,10 +17,10 @@ import java.util.stream.Stream;
 import org.apache.commons.lang3.StringUtils;
 
 /**
- * A server with a watched folder. The schema {@code hr} of Ann is in it. Bob has no privileges at
- * all. Eve has PATH on another folder, and the schema {@code own}.
+ * A server with a watched directory. The schema {@code hr} of Ann is in it. Bob has no privileges at
+ * all. Eve has PATH on another directory, and the schema {@code own}.
  */
-final class PrivateFolder implements AutoCloseable {
+final class PrivateDirectory implements AutoCloseable {
   /** The content of the private files, and the name of a private partition. */
   static final String SECRET = "sesame";
 
@@ -28,7 +28,7 @@ final class PrivateFolder implements AutoCloseable {
   final ConnectServer server;
   private final Path root;
 
-  PrivateFolder(Path root, Map<String, String> settings) throws IOException {
+  PrivateDirectory(Path root, Map<String, String> settings) throws IOException {
     this.root = root;
     // Derby would write its log into the working directory.
     System.setProperty("derby.stream.error.file", root + "/derby.log");
@@ -68,7 +68,7 @@ final class PrivateFolder implements AutoCloseable {
 
   /** Returns the requests in a resource. {@code requests.txt} describes the format. */
   static List<String> requests(String resource) {
-    try (InputStream file = PrivateFolder.class.getResourceAsStream("/effects/" + resource)) {
+    try (InputStream file = PrivateDirectory.class.getResourceAsStream("/effects/" + resource)) {
       return new String(file.readAllBytes(), StandardCharsets.UTF_8)
           .lines()
           .filter(line -> !line.isEmpty() && !line.startsWith("#"))

@@ -1,4 +1,4 @@
-//! Sets the permissions of the data folder. Only the user that runs Libra may read this folder, because it contains
+//! Sets the permissions of the data directory. Only the user that runs Libra may read this directory, because it contains
 //! statements, rows and token hashes.
 
 use std::fs::{self, Permissions};
@@ -12,7 +12,7 @@ use rustix::process::umask;
 
 /// Permission bits of the group and of all other users.
 const GROUP_AND_OTHERS: u32 = 0o077;
-/// The sticky bit. Folders that all users share have it, such as `/tmp`.
+/// The sticky bit. Directories that all users share have it, such as `/tmp`.
 const STICKY_BIT: u32 = 0o1000;
 
 static ORIGINAL_UMASK: OnceLock<Mode> = OnceLock::new();
@@ -33,9 +33,9 @@ pub fn original_umask() -> String {
     format!("{before:03o}")
 }
 
-/// Removes other users' permissions from the folder, which an operator may have created.
-pub fn restrict_access(folder: &Path) {
-    let closed = fs::metadata(folder).and_then(|metadata| {
+/// Removes other users' permissions from the directory, which an operator may have created.
+pub fn restrict_access(directory: &Path) {
+    let closed = fs::metadata(directory).and_then(|metadata| {
         if metadata.mode() & STICKY_BIT != 0 {
             return Err(io::Error::other("it is shared with other programs"));
         }
@@ -43,11 +43,11 @@ pub fn restrict_access(folder: &Path) {
         if mode & GROUP_AND_OTHERS == 0 {
             return Ok(());
         }
-        fs::set_permissions(folder, Permissions::from_mode(mode & !GROUP_AND_OTHERS))
+        fs::set_permissions(directory, Permissions::from_mode(mode & !GROUP_AND_OTHERS))
     });
     if let Err(error) = closed {
-        let folder = folder.display();
-        tracing::warn!(%error, "others may be able to read the data folder {folder}: give it the mode 0700");
+        let directory = directory.display();
+        tracing::warn!(%error, "others may be able to read the data directory {directory}: give it the mode 0700");
     }
 }
 
@@ -56,19 +56,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_existing_folder_is_closed_to_others() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
-        restrict_access(folder.path());
-        assert_eq!(fs::metadata(folder.path()).unwrap().mode() & 0o777, 0o700);
+    fn an_existing_directory_is_closed_to_others() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::set_permissions(directory.path(), Permissions::from_mode(0o755)).unwrap();
+        restrict_access(directory.path());
+        assert_eq!(fs::metadata(directory.path()).unwrap().mode() & 0o777, 0o700);
     }
 
     #[test]
-    fn a_folder_of_all_stays_open() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::set_permissions(folder.path(), Permissions::from_mode(0o1777)).unwrap();
-        restrict_access(folder.path());
-        let mode = fs::metadata(folder.path()).unwrap().mode();
+    fn a_directory_of_all_stays_open() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::set_permissions(directory.path(), Permissions::from_mode(0o1777)).unwrap();
+        restrict_access(directory.path());
+        let mode = fs::metadata(directory.path()).unwrap().mode();
         assert_eq!(mode & 0o7777, 0o1777);
     }
 }

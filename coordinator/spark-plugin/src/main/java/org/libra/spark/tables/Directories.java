@@ -15,30 +15,30 @@ import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.PathIsNotEmptyDirectoryException;
 
-/** File operations for folders that other writers create and remove at the same time. */
-public final class Folders {
+/** File operations for directories that other writers create and remove at the same time. */
+public final class Directories {
   private static final int MAX_ATTEMPTS = 10;
   private static final Map<String, String> SAME_SCHEMES =
       Map.of("s3", "s3a", "s3n", "s3a", "abfs", "abfss", "wasb", "wasbs");
   private static final Set<String> WITH_ATOMIC_RENAME =
       Set.of("file", "hdfs", "swebhdfs", "viewfs", "webhdfs");
 
-  private Folders() {}
+  private Directories() {}
 
   /**
-   * Returns the path {@code folder/name}. Unlike {@code new Path(folder, name)}, this does not
+   * Returns the path {@code directory/name}. Unlike {@code new Path(directory, name)}, this does not
    * parse a name that contains a colon as a URI.
    */
-  static Path child(Path folder, String name) {
-    return new Path(folder, new Path(null, null, name));
+  static Path child(Path directory, String name) {
+    return new Path(directory, new Path(null, null, name));
   }
 
   /**
-   * Returns the name of a folder in Libra's registry, with a trailing slash. The path is
+   * Returns the name of a directory in Libra's registry, with a trailing slash. The path is
    * normalized, so that spellings such as {@code s3://} and {@code s3a://} share one lock.
    */
-  public static String nameInRegistry(Path folder) throws IOException {
-    URI uri = folder.toUri();
+  public static String nameInRegistry(Path directory) throws IOException {
+    URI uri = directory.toUri();
     String scheme = Objects.requireNonNullElse(uri.getScheme(), "file").toLowerCase(Locale.ROOT);
     String host =
         Objects.requireNonNullElse(uri.getAuthority(), "")
@@ -52,28 +52,28 @@ public final class Folders {
         + (path.endsWith("/") ? path : path + "/");
   }
 
-  /** Returns the entries of a folder. A folder that does not exist has none. */
-  static FileStatus[] list(FileSystem fs, Path folder) throws IOException {
+  /** Returns the entries of a directory. A directory that does not exist has none. */
+  static FileStatus[] list(FileSystem fs, Path directory) throws IOException {
     try {
-      return fs.listStatus(folder);
+      return fs.listStatus(directory);
     } catch (FileNotFoundException missing) {
       return new FileStatus[0];
     }
   }
 
-  /** Returns whether the file system has real folders, and renames them in one cheap step. */
+  /** Returns whether the file system has real directories, and renames them in one cheap step. */
   public static boolean hasAtomicRename(FileSystem fs) {
     return WITH_ATOMIC_RENAME.contains(fs.getUri().getScheme());
   }
 
-  /** Creates a folder and its parents. Retries, like {@link #createEmptyFile}. */
-  public static void create(FileSystem fs, Path folder) throws IOException {
-    retry(() -> fs.mkdirs(folder));
+  /** Creates a directory and its parents. Retries, like {@link #createEmptyFile}. */
+  public static void create(FileSystem fs, Path directory) throws IOException {
+    retry(() -> fs.mkdirs(directory));
   }
 
   /**
-   * Creates an empty file and its parent folder. Retries on failure, because another writer may
-   * delete the folder while it is empty.
+   * Creates an empty file and its parent directory. Retries on failure, because another writer may
+   * delete the directory while it is empty.
    */
   static void createEmptyFile(FileSystem fs, Path file) throws IOException {
     retry(
@@ -104,27 +104,27 @@ public final class Folders {
     }
   }
 
-  /** Removes a folder, unless there is something in it. */
-  public static void removeIfEmpty(FileSystem fs, Path folder) throws IOException {
-    if (isLocal(fs) || (!folder.isRoot() && list(fs, folder).length == 0)) {
-      removeIfStillEmpty(fs, folder);
+  /** Removes a directory, unless there is something in it. */
+  public static void removeIfEmpty(FileSystem fs, Path directory) throws IOException {
+    if (isLocal(fs) || (!directory.isRoot() && list(fs, directory).length == 0)) {
+      removeIfStillEmpty(fs, directory);
     }
   }
 
-  /** Removes a folder that the caller has just seen empty, unless another writer now uses it. */
-  static void removeIfStillEmpty(FileSystem fs, Path folder) throws IOException {
+  /** Removes a directory that the caller has just seen empty, unless another writer now uses it. */
+  static void removeIfStillEmpty(FileSystem fs, Path directory) throws IOException {
     try {
       if (isLocal(fs)) {
-        // Use Java's delete, which fails atomically if the folder is not empty. Hadoop's local
+        // Use Java's delete, which fails atomically if the directory is not empty. Hadoop's local
         // delete checks first, and would also delete a file that appears after the check.
-        Files.deleteIfExists(new File(folder.toUri().getPath()).toPath());
+        Files.deleteIfExists(new File(directory.toUri().getPath()).toPath());
       } else {
-        // The folder was just seen to be empty, so this call rarely fails. A failure is hard to
-        // handle, because each file system throws a different exception for a non-empty folder.
-        fs.delete(folder, false);
+        // The directory was just seen to be empty, so this call rarely fails. A failure is hard to
+        // handle, because each file system throws a different exception for a non-empty directory.
+        fs.delete(directory, false);
       }
     } catch (DirectoryNotEmptyException | PathIsNotEmptyDirectoryException othersWrite) {
-      // Another writer still uses the folder, and will remove it.
+      // Another writer still uses the directory, and will remove it.
     }
   }
 
@@ -132,14 +132,14 @@ public final class Folders {
     return "file".equals(fs.getUri().getScheme());
   }
 
-  /** Returns whether the path is the folder itself, or lies somewhere below it. */
-  public static boolean isSameOrAncestor(Path folder, Path path) {
-    return path != null && (path.equals(folder) || isSameOrAncestor(folder, path.getParent()));
+  /** Returns whether the path is the directory itself, or lies somewhere below it. */
+  public static boolean isSameOrAncestor(Path directory, Path path) {
+    return path != null && (path.equals(directory) || isSameOrAncestor(directory, path.getParent()));
   }
 
   /**
-   * Returns whether Spark ignores a file or folder of this name when it reads a table. A partition
-   * folder such as {@code _a=1} is not ignored, although it starts with an underscore.
+   * Returns whether Spark ignores a file or directory of this name when it reads a table. A partition
+   * directory such as {@code _a=1} is not ignored, although it starts with an underscore.
    */
   static boolean isHidden(String name) {
     return name.startsWith(".") || (name.startsWith("_") && !name.contains("="));

@@ -20,7 +20,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-class JobFolderTest {
+class JobDirectoryTest {
   private final Configuration conf = new Configuration();
   @TempDir java.nio.file.Path table;
   private FileSystem fs;
@@ -34,18 +34,18 @@ class JobFolderTest {
     return new Path(table.toString(), name);
   }
 
-  private JobFolder job(int number) throws IOException {
-    return new JobFolder(path("_temporary/" + number), conf);
+  private JobDirectory job(int number) throws IOException {
+    return new JobDirectory(path("_temporary/" + number), conf);
   }
 
   @Test
-  void aServerThatDiedWhileItCreatedItsJobFolderBlocksNoTable() throws IOException {
-    Path folder = new Path(table.toString());
-    assertFalse(JobFolder.hasOnlyUnfinishedJobs(fs, folder));
+  void aServerThatDiedWhileItCreatedItsJobDirectoryBlocksNoTable() throws IOException {
+    Path directory = new Path(table.toString());
+    assertFalse(JobDirectory.hasOnlyUnfinishedJobs(fs, directory));
     fs.mkdirs(path("_temporary"));
-    assertTrue(JobFolder.hasOnlyUnfinishedJobs(fs, folder));
+    assertTrue(JobDirectory.hasOnlyUnfinishedJobs(fs, directory));
     fs.create(path("rows.parquet")).close();
-    assertFalse(JobFolder.hasOnlyUnfinishedJobs(fs, folder));
+    assertFalse(JobDirectory.hasOnlyUnfinishedJobs(fs, directory));
   }
 
   @Test
@@ -54,7 +54,7 @@ class JobFolderTest {
     ExecutorService threads = Executors.newFixedThreadPool(jobs);
     List<Future<?>> ends = new ArrayList<>();
     for (int number = 0; number < jobs; number++) {
-      JobFolder job = job(number);
+      JobDirectory job = job(number);
       Path rows = path("_temporary/" + number + "/rows");
       ends.add(
           threads.submit(
@@ -64,7 +64,7 @@ class JobFolderTest {
                   fs.create(rows).close();
                   job.checkNotDeleted();
                   assertTrue(fs.exists(rows));
-                  job.deleteOwnAndAbandonedFolders();
+                  job.deleteOwnAndAbandonedDirectories();
                 }
                 return null;
               }));
@@ -78,10 +78,10 @@ class JobFolderTest {
 
   @Test
   void aJobNoticesThatItsTableWasReplaced() throws IOException {
-    JobFolder job = job(1);
+    JobDirectory job = job(1);
     job.create();
     fs.delete(path("_temporary"), true);
-    // A task that goes on creates the folder again.
+    // A task that goes on creates the directory again.
     fs.create(path("_temporary/1/rows")).close();
     String message = assertThrows(IOException.class, job::checkNotDeleted).getMessage();
     assertTrue(
@@ -90,34 +90,34 @@ class JobFolderTest {
 
   @Test
   void clearingATableLeavesUnfinishedWrites() throws IOException {
-    JobFolder job = job(1);
+    JobDirectory job = job(1);
     job.create();
     fs.create(path("part-0.parquet")).close();
     fs.create(path("day=1/part-0.parquet")).close();
-    Path folder = fs.makeQualified(new Path(table.toString()));
-    JobFolder.deleteCommittedFiles(fs, folder, folder);
+    Path directory = fs.makeQualified(new Path(table.toString()));
+    JobDirectory.deleteCommittedFiles(fs, directory, directory);
     job.checkNotDeleted();
     assertEquals(1, fs.listStatus(new Path(table.toString())).length);
   }
 
   @Test
   void clearingAPartitionAroundItsTableLeavesTheJob() throws IOException {
-    JobFolder job = new JobFolder(path("orders/_temporary/1"), conf);
+    JobDirectory job = new JobDirectory(path("orders/_temporary/1"), conf);
     job.create();
     fs.create(path("part-0.parquet")).close();
-    JobFolder.deleteCommittedFiles(
+    JobDirectory.deleteCommittedFiles(
         fs, fs.makeQualified(new Path(table.toString())), fs.makeQualified(path("orders")));
     job.checkNotDeleted();
     assertFalse(fs.exists(path("part-0.parquet")));
   }
 
   @Test
-  void foldersOfCrashedDriversAreRemovedAfterAWeek() throws IOException {
+  void directoriesOfCrashedDriversAreRemovedAfterAWeek() throws IOException {
     job(1).create();
     job(2).create();
     job(3).create();
     fs.setTimes(path("_temporary/1"), System.currentTimeMillis() - TimeUnit.DAYS.toMillis(8), -1);
-    job(3).deleteOwnAndAbandonedFolders();
+    job(3).deleteOwnAndAbandonedDirectories();
     assertFalse(fs.exists(path("_temporary/1")));
     job(2).checkNotDeleted();
   }

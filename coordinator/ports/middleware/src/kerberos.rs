@@ -1,6 +1,6 @@
 //! Logins with Kerberos: `Negotiate` over HTTP (RFC 4559), and what it shares with SASL.
 //!
-//! **Invariant:** a browser adds tickets and cookies also to the requests of other web sites. So [`Front::negotiate`]
+//! **Invariant:** a browser adds tickets and cookies also to the requests of other web sites. So [`Middleware::negotiate`]
 //! ignores both in a request that a page has sent. The console checks the origin itself, and then gets a token.
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub use libra_identity::kerberos::{Accepted, Context};
 use super::headers::authorization;
 use super::pages::SEC_FETCH_SITE;
 use super::tls::Peer;
-use super::{Front, LEADER_WAIT};
+use super::{Middleware, LEADER_WAIT};
 
 /// Clients of HiveServer2 keep only the cookie of this name.
 const COOKIE: &str = "hive.server2.auth";
@@ -90,8 +90,8 @@ pub fn add_challenge(response: &mut Response) {
     }
 }
 
-impl Front {
-    /// The same front, which accepts tickets if there is an acceptor.
+impl Middleware {
+    /// The same middleware, which accepts tickets if there is an acceptor.
     #[must_use]
     pub fn with_kerberos(self, kerberos: Option<Arc<Acceptor>>) -> Self {
         Self { kerberos, ..self }

@@ -1,7 +1,7 @@
 //! Authentication, audit, limits, errors and TLS for all ports: REST with the console, the operators' API, Spark
 //! Connect and Flight SQL.
 //!
-//! For each request, a port passes the operation's name and the credentials to [`Front::access_for`]. This function
+//! For each request, a port passes the operation's name and the credentials to [`Middleware::access_for`]. This function
 //! returns an [`Access`], from which the port gets the [`Caller`] for the service, or an error.
 //! The port passes every error to this [`Access`], which counts how often limits were reached, and writes refusals to
 //! the audit log.
@@ -67,7 +67,7 @@ pub fn with_leader_wait(caller: Caller) -> Caller {
 
 /// Authenticates the requests to all ports of this node. A handle, cheap to clone.
 #[derive(Clone)]
-pub struct Front {
+pub struct Middleware {
     core: Arc<Core>,
     auth: Arc<AuthService>,
     /// `None` if Kerberos is off.
@@ -76,7 +76,7 @@ pub struct Front {
     limits_met: Option<IntCounterVec>,
 }
 
-impl Front {
+impl Middleware {
     /// Also registers the metric `libra_limits_met_total`.
     pub fn new(core: Arc<Core>, auth: Arc<AuthService>, metrics: &Registry) -> Self {
         let limits_met = limits_met(metrics).inspect_err(|error| {
